@@ -17,7 +17,6 @@ internal sealed class ShardResizer(KvStoreResource cluster, IServiceProvider ser
     private static readonly TimeSpan StopDelay = TimeSpan.FromSeconds(10);
 
     private readonly ILogger _logger = services.GetRequiredService<ILogger<DistributedApplication>>();
-    private int _loggedTenths;
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
@@ -38,9 +37,10 @@ internal sealed class ShardResizer(KvStoreResource cluster, IServiceProvider ser
             var surplus = cluster.Shards.Skip(cluster.ShardCount).ToList();
             var rebalancer = new ShardRebalancer(client, urls, surplus.ConvertAll(shard => shard.ShardName!))
             {
-                OnProgress = LogProgress,
+                OnProgress = new ResizeProgress(cluster.Name, _logger, TimeProvider.System).Report,
+                OutageTimeout = TimeSpan.MaxValue, // The nodes are down while the dashboard asks for a parameter.
             };
-            await RebalanceAsync(rebalancer, stoppingToken);
+            await rebalancer.RunAsync(stoppingToken);
             await Task.WhenAll(surplus.Select(shard => StopAndSetDataAsideAsync(shard, stoppingToken)));
         }
         catch (Exception e)
@@ -48,32 +48,6 @@ internal sealed class ShardResizer(KvStoreResource cluster, IServiceProvider ser
         {
             _logger.LogWarning(
                 "The slots of {Cluster} stay as they are until the next start: {Reason}", cluster.Name, e.Message);
-        }
-    }
-
-    // The nodes can be down for any time, as while the dashboard asks the user for a parameter.
-    private async Task RebalanceAsync(ShardRebalancer rebalancer, CancellationToken cancellationToken)
-    {
-        while (true)
-        {
-            try
-            {
-                await rebalancer.RunAsync(cancellationToken);
-                return;
-            }
-            catch (NodeException e) when (e.IsTransient)
-            {
-                _logger.LogWarning("Resizing {Cluster} will be retried: {Reason}", cluster.Name, e.Message);
-            }
-        }
-    }
-
-    private void LogProgress(string status, double progress)
-    {
-        if ((int)(10 * progress) is var tenths && tenths > _loggedTenths)
-        {
-            _loggedTenths = tenths;
-            _logger.LogInformation("Resizing {Cluster}, {Percent} %: {Status}", cluster.Name, 10 * tenths, status);
         }
     }
 

@@ -106,8 +106,8 @@ internal sealed class ShardChangeCommand : ClusterCommand
 
     // Waiting does not help against another protocol, another server or an untrusted certificate.
     private static bool MayBeStarting(NodeException e) => e.IsTransient
-        && e.GetBaseException() is not (JsonException
-            or AuthenticationException
+        && e.InnerException is not JsonException
+        && e.GetBaseException() is not (AuthenticationException
             or HttpRequestException { HttpRequestError: HttpRequestError.InvalidResponse });
 
     private static void WritePlan(TextWriter output, List<PlannedMove> plan)

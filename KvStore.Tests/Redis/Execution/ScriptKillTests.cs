@@ -1,3 +1,4 @@
+using KvStore.Node.Redis;
 using KvStore.Transport;
 using Microsoft.Extensions.DependencyInjection;
 
@@ -110,6 +111,26 @@ public sealed class ScriptKillTests(ScriptKillTests.ImpatientCluster cluster)
         await own.StopNodeAsync("leader");
 
         Assert.StartsWith("-TRYAGAIN The node is stopping", await client.ReadReplyAsync(), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
+    public async Task A_node_that_stops_also_ends_a_command_whose_few_steps_take_long()
+    {
+        await using var own = await TestCluster.StartAsync(new TestCluster { Size = 1 });
+        using var client = await own.Leader.ConnectRedisAsync();
+        await client.ExecuteAsync("PING");
+        var server = own.Leader.Services.GetRequiredService<RedisServer>();
+        var aborts = server.Connections.Single().Aborts;
+
+        server.Lifetime.StopApplication();
+
+        var error = await Eventually.WaitForAsync(
+            () => Task.FromResult(Record.Exception(() => aborts.ThrowIfAborted(steps: 1))),
+            exception => exception is not null,
+            _ => "no error",
+            "the command to be aborted");
+        Assert.StartsWith("TRYAGAIN The node is stopping", error.Message, StringComparison.Ordinal);
     }
 
     private static async Task<(string Reply, List<string> KillReplies)> KillUntilDoneAsync(

@@ -449,6 +449,42 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
         Assert.Equal(0, Budget.EvictionCount);
     }
 
+    [Fact]
+    public async Task A_write_succeeds_although_its_lines_for_a_monitor_do_not_fit()
+    {
+        var client = await StartAsync();
+        await (await ConnectAsync()).ExecuteAsync("MONITOR");
+
+        // Each account is too small to be evicted for the lines, in which each byte of the key takes four.
+        List<MemoryAccount> others = [];
+        while (Budget.LimitBytes - Budget.UsedBytes > Mb / 2)
+        {
+            others.Add(Budget.Open(() => "another client", () => { }));
+            new MemoryCharge(others[^1], MemoryUse.Commands).Set(Mb / 16);
+        }
+
+        var reply = await client.ExecuteAsync(
+            "EVAL \"for i = 1, 1500 do redis.call('exists', ARGV[1]) end return redis.call('incr', 'n')\" 0 "
+            + new string('\u0001', 100));
+        others.ForEach(account => account.Dispose());
+
+        Assert.Equal(":1", reply);
+    }
+
+    [Fact]
+    public async Task A_denied_call_is_logged_although_the_reply_does_not_fit()
+    {
+        var client = await StartAsync();
+        await client.ExecutePipelineAsync(
+            "SETRANGE big 40000000 x", "ACL SETUSER ada on >pw ~big +@all", "AUTH ada pw");
+
+        var replies = await client.ExecutePipelineAsync(
+            "MULTI", "EVAL_RO \"redis.pcall('get', 'forbidden')\" 0", "GET big", "EXEC");
+
+        Assert.StartsWith("-OOM The reply needs", replies[^1], StringComparison.Ordinal);
+        Assert.Contains("forbidden", await client.ExecuteAsync("ACL LOG"), StringComparison.Ordinal);
+    }
+
     private static async Task SendUnlessClosedAsync(RedisClient client, ReadOnlyMemory<byte> bytes)
     {
         try

@@ -1,4 +1,3 @@
-using KvStore.Tests.Storage;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Crash;
@@ -8,7 +7,7 @@ namespace KvStore.SystemTests.Crash;
 public sealed class LargeDataCrashTests(ITestOutputHelper output)
 {
     private const int Rounds = 8;
-    private const int BatchCount = 500;
+    private const int BatchCount = 560;
     private const int KeysPerBatch = 50;
     private const int ValueBytes = 10_000;
 
@@ -22,13 +21,14 @@ public sealed class LargeDataCrashTests(ITestOutputHelper output)
         var random = new Random(seed);
         await using var cluster = new ProcessCluster(output) { Size = 3 };
         await cluster.StartAsync();
-        var proxy = await cluster.StartProxyAsync();
+        await using var proxy = await cluster.StartProxyAsync();
         await WriteAsync(proxy, Enumerable.Range(0, BatchCount));
 
-        for (var round = 0; round < Rounds; round++)
+        // No batch is in two rounds, since a later write would hide the loss of an earlier one.
+        var shuffled = Enumerable.Range(0, BatchCount).OrderBy(_ => random.Next());
+        foreach (var (round, batches) in shuffled.Chunk(BatchCount / Rounds).Index())
         {
-            var batches = Enumerable.Range(0, BatchCount / 5).Select(_ => random.Next(BatchCount)).ToList();
-            var killAt = _versions.Sum() + random.Next(batches.Count);
+            var killAt = _versions.Sum() + random.Next(batches.Length);
             var writing = WriteAsync(proxy, batches);
             await Eventually.IsTrueAsync("writes", () => Task.FromResult(_versions.Sum() >= killAt));
             var targets = round % 2 == 0 ? cluster.Nodes : [cluster.PickNode(random)];
@@ -40,7 +40,7 @@ public sealed class LargeDataCrashTests(ITestOutputHelper output)
         await cluster.WaitForStableLeaderAsync();
         foreach (var node in cluster.Nodes)
         {
-            Assert.NotEmpty(BitRot.GetLargestFirst(node.DataDirectory, "*.blob"));
+            Assert.NotEmpty(Directory.GetFiles(node.DataDirectory, "*.blob", SearchOption.AllDirectories));
             for (var batch = 0; batch < BatchCount; batch++)
             {
                 var pairs = GetPairs(batch);

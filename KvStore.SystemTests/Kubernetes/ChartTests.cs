@@ -255,7 +255,7 @@ public sealed class ChartTests
         var services = chart.GetAll<V1Service>().Select(service => service.Metadata.Name).ToList();
         foreach (var (index, pod) in shards.Select(shard => shard.Template.Spec).Index())
         {
-            var variables = pod.Containers[0].Env.ToDictionary(variable => variable.Name, variable => variable.Value);
+            var variables = chart.GetEnvironment(pod.Containers[0], "pod");
             var options = ShardOptions.Read(new(variables.GetValueOrDefault))!;
             Assert.Equal($"shard{index + 1}", options.Name);
             Assert.All(options.Shards, shard => Assert.Contains(shard.Host.Split('.')[0], services));

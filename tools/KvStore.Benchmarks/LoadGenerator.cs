@@ -16,8 +16,8 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
     /// <summary>Whether no request is sent after an unsuccessful response.</summary>
     public bool StopsOnError { get; init; }
 
-    /// <summary>The time from the first request to the last response.</summary>
-    public TimeSpan Elapsed { get; private set; }
+    /// <summary>Successful requests per second.</summary>
+    public double Throughput { get; private set; }
 
     /// <summary>The latency of each successful request.</summary>
     public List<double> LatenciesMs { get; } = [];
@@ -43,6 +43,7 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
             .Select(_ => new Connection(createProtocol()) { NoDelay = true })
             .ToList();
         long start;
+        var countInTime = 0;
         try
         {
             connections.ForEach(connection => connection.Connect(server));
@@ -59,7 +60,10 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
                 }
             }
 
-            Elapsed = Stopwatch.GetElapsedTime(start);
+            // The last responses can be late only because no request follows them, as with a pipelined WAITAOF. But a
+            // very slow server has no others.
+            Throughput = Math.Max(
+                countInTime / duration.TotalSeconds, LatenciesMs.Count / Stopwatch.GetElapsedTime(start).TotalSeconds);
         }
         finally
         {
@@ -76,6 +80,7 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
                 return false;
             }
 
+            countInTime = LatenciesMs.Count;
             connection.SendTimestamp = Stopwatch.GetTimestamp();
             connection.Send(connection.Protocol.FormatRequest(remainingKeys.Current));
             return true;

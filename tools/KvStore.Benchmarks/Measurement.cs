@@ -61,7 +61,7 @@ internal sealed record Measurement(long Requests, double Throughput, double Medi
         }
 
         var latency = SampleStatistics.Compute(load.LatenciesMs);
-        return new Measurement(latency.Count, latency.Count / load.Elapsed.TotalSeconds, latency.Median, latency.P99)
+        return new Measurement(latency.Count, load.Throughput, latency.Median, latency.P99)
         {
             MaxMs = latency.Max,
             Errors = load.Errors,

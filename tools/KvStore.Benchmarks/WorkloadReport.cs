@@ -30,6 +30,7 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
                 ? error[..Math.Min(error.Length, MaxErrorLength)].ReplaceLineEndings(" ")
                 : $"µs of CPU per request: leader {cell.Median(round => round.Usage.LeaderCpuUs):0.0}, "
                     + $"followers {cell.Median(round => round.Usage.FollowersCpuUs):0.0}, "
+                    + $"proxy {cell.Median(round => round.Usage.ProxyCpuUs ?? 0):0.0}, "
                     + $"client {cell.Median(round => round.ClientCpuUs):0.0}";
             console.WriteLine($"  {cell.System.Name,-42}{cell,10}  {details}");
         }
@@ -137,7 +138,7 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
             [
                 result.Workload.Title,
                 cell.System.Name,
-                $"{cell.Median(round => 1000 * round.MedianMs):N0}",
+                result.Workload.BullMqMode is null ? $"{cell.Median(round => 1000 * round.MedianMs):N0}" : "",
                 $"{GetMedian(cell, usage => usage.ProxyCpuUs):0.0}",
                 $"{GetMedian(cell, usage => usage.ProxyKernelUs):0.0}",
                 $"{cell.Median(round => round.Usage.LeaderCpuUs):0.0}",

@@ -13,8 +13,10 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
     // KvStore and Garnet are JIT-compiled, and need longer to reach their full speed than Redis and Valkey.
     private const double JitWarmUpRounds = 1.5;
     private const double NativeWarmUpRounds = 0.2;
+    private const double FirstJitWarmUpRounds = 15; // The first read and the first write compile what all others share.
 
     private readonly HashSet<(LocalCluster Cluster, DataSet Data)> _loaded = [];
+    private readonly HashSet<(LocalCluster Cluster, bool HasWrites)> _compiled = [];
 
     /// <summary>
     /// Measures a workload in interleaved rounds, so that drift in the machine's speed affects all systems equally.
@@ -92,7 +94,9 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
         Workload workload, WorkloadCell cell, int round, CancellationToken cancellationToken)
     {
         var system = cell.System;
-        var warmUpRounds = system.Cluster is RedisReplicationGroup ? NativeWarmUpRounds : JitWarmUpRounds;
+        var warmUpRounds = system.Cluster is RedisReplicationGroup ? NativeWarmUpRounds
+            : _compiled.Add((system.Cluster, workload.HasWrites)) ? FirstJitWarmUpRounds
+            : JitWarmUpRounds;
 
         // All stores receive the same requests, but no store receives a sequence twice: repeated keys would be in
         // its cache, and a repeated PFADD would write nothing.

@@ -1,4 +1,5 @@
 using KvStore.Tests.Api;
+using KvStore.Tests.Storage;
 using KvStore.Tests.Web;
 using Xunit.Abstractions;
 
@@ -11,7 +12,8 @@ namespace KvStore.Tests;
 /// </summary>
 public sealed class LongestFirstOrderer : ITestCollectionOrderer
 {
-    private static readonly Type[] Longest = [typeof(FailoverTests), typeof(MembershipTests), typeof(LiveClusterTests)];
+    private static readonly Type[] Longest =
+        [typeof(LargeDataTests), typeof(FailoverTests), typeof(MembershipTests), typeof(LiveClusterTests)];
 
     public IEnumerable<ITestCollection> OrderTestCollections(IEnumerable<ITestCollection> testCollections) =>
         testCollections.OrderByDescending(collection => Longest.Any(

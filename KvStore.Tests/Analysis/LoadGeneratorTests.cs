@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using KvStore.Benchmarks;
+using Microsoft.Extensions.Time.Testing;
 
 namespace KvStore.Tests.Analysis;
 
@@ -36,5 +37,35 @@ public sealed class LoadGeneratorTests
         await run;
         Assert.Equal(keys.Select(key => $"key{key:0000000000}"), requestedKeys);
         Assert.Equal((6, 3, "$-1\r\n"), (load.LatenciesMs.Count, load.Errors, load.FirstError));
+    }
+
+    [Theory]
+    [InlineData(new[] { 3, 3, 3, 91 }, 0.3)]
+    [InlineData(new[] { 20 }, 0.05)]
+    public async Task A_late_last_response_lowers_the_throughput_only_of_a_slow_server(int[] seconds, double expected)
+    {
+        using var server = new TcpListener(IPAddress.Loopback, 0);
+        server.Start();
+        var endPoint = (IPEndPoint)server.LocalEndpoint;
+        var keys = Enumerable.InfiniteSequence(0, 1);
+        var time = new FakeTimeProvider();
+        var load = new LoadGenerator(RedisProtocol.CreateRead()) { Time = time };
+        var run = Task.Run(
+            () => load.Run(endPoint, connectionCount: 1, keys, TimeSpan.FromSeconds(10), CancellationToken.None));
+
+        using var client = await server.AcceptTcpClientAsync();
+        using var requests = new StreamReader(client.GetStream());
+        var latencies = new Queue<int>(seconds);
+        while (await requests.ReadLineAsync() is { } line)
+        {
+            if (line.StartsWith("key", StringComparison.Ordinal))
+            {
+                time.Advance(TimeSpan.FromSeconds(latencies.Dequeue()));
+                await client.GetStream().WriteAsync("$1\r\nv\r\n"u8.ToArray());
+            }
+        }
+
+        await run;
+        Assert.Equal(expected, load.Throughput, precision: 6);
     }
 }

@@ -3,6 +3,9 @@ using System.Net;
 using System.Net.Http.Json;
 using KvStore.Node.Sharding;
 using KvStore.Storage;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
 
@@ -168,6 +171,24 @@ public sealed class SlotMoveClientTests : SlotMoveTestBase
         await ResumeAsync(adding);
 
         Assert.Equal([MovePhase.TakingOver, MovePhase.Importing, MovePhase.TakingOver], announced.Take(3));
+    }
+
+    [Fact]
+    public async Task Adding_the_address_of_another_kind_of_server_fails_instead_of_waiting_for_it()
+    {
+        var builder = WebApplication.CreateEmptyBuilder(new());
+        builder.WebHost.UseKestrelCore().UseUrls("http://127.0.0.1:0");
+        await using var website = builder.Build();
+        website.Run(context => context.Response.WriteAsync("<html></html>"));
+        await website.StartAsync();
+
+        foreach (var address in new[] { new Uri(website.Urls.Single()).Authority, Target.RedisAddress })
+        {
+            var result = await Source.RunToolAsync($"shard add http://{address}").WaitAsync(Eventually.Deadline);
+
+            result.AssertError(1, address);
+            Assert.DoesNotContain("Waiting", result.Error, StringComparison.Ordinal);
+        }
     }
 
     private async Task<RedisClient> ConnectAsync(params string[] commands)

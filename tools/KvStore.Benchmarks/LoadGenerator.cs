@@ -16,6 +16,9 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
     /// <summary>Whether no request is sent after an unsuccessful response.</summary>
     public bool StopsOnError { get; init; }
 
+    /// <summary>The clock of the duration and the latencies.</summary>
+    public TimeProvider Time { get; init; } = TimeProvider.System;
+
     /// <summary>Successful requests per second.</summary>
     public double Throughput { get; private set; }
 
@@ -47,7 +50,7 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
         try
         {
             connections.ForEach(connection => connection.Connect(server));
-            start = Stopwatch.GetTimestamp();
+            start = Time.GetTimestamp();
             var inFlight = connections.FindAll(TrySendRequest);
             while (inFlight.Count > 0)
             {
@@ -63,7 +66,7 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
             // The last responses can be late only because no request follows them, as with a pipelined WAITAOF. But a
             // very slow server has no others.
             Throughput = Math.Max(
-                countInTime / duration.TotalSeconds, LatenciesMs.Count / Stopwatch.GetElapsedTime(start).TotalSeconds);
+                countInTime / duration.TotalSeconds, LatenciesMs.Count / Time.GetElapsedTime(start).TotalSeconds);
         }
         finally
         {
@@ -73,7 +76,7 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
         bool TrySendRequest(Connection connection)
         {
             // Every connection sends at least one request, however short the duration is.
-            var isFinished = connection.SendTimestamp != 0 && Stopwatch.GetElapsedTime(start) >= duration;
+            var isFinished = connection.SendTimestamp != 0 && Time.GetElapsedTime(start) >= duration;
             isFinished |= StopsOnError && Errors > 0;
             if (isFinished || cancellationToken.IsCancellationRequested || !remainingKeys.MoveNext())
             {
@@ -81,7 +84,7 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
             }
 
             countInTime = LatenciesMs.Count;
-            connection.SendTimestamp = Stopwatch.GetTimestamp();
+            connection.SendTimestamp = Time.GetTimestamp();
             connection.Send(connection.Protocol.FormatRequest(remainingKeys.Current));
             return true;
         }
@@ -124,7 +127,7 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
 
         if (isSuccess)
         {
-            LatenciesMs.Add(Stopwatch.GetElapsedTime(connection.SendTimestamp).TotalMilliseconds);
+            LatenciesMs.Add(Time.GetElapsedTime(connection.SendTimestamp).TotalMilliseconds);
         }
         else
         {

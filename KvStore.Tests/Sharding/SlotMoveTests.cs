@@ -9,10 +9,12 @@ namespace KvStore.Tests.Sharding;
 
 public sealed class SlotMoveTests : SlotMoveTestBase
 {
-    private static readonly ShardClient Client =
-        new(new NodeClient(new HttpClient()) { Credentials = new("Bearer", TestShard.Secret) });
+    private static readonly ShardClient Client = CreateClient(new HttpClient());
 
     private ShardRouter SourceRouter => Source.Nodes.Leader.Services.GetRequiredService<ShardRouter>();
+
+    private Dictionary<string, Uri> Urls =>
+        new[] { Source, Target }.ToDictionary(shard => shard.Name, shard => shard.Primary.Address);
 
     [Fact]
     public async Task Everything_moves_there_and_back_with_the_changes_during_the_copy()
@@ -234,8 +236,7 @@ public sealed class SlotMoveTests : SlotMoveTestBase
     {
         var adding = await AddUntilAsync(response => response.Index > 0);
         var found = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        var urls = new[] { Source, Target }.ToDictionary(shard => shard.Name, shard => shard.Primary.Address);
-        var running = new ShardRebalancer(Client, urls, []) { OnProgress = OnProgress }.RunAsync(default);
+        var running = new ShardRebalancer(Client, Urls, []) { OnProgress = OnProgress }.RunAsync(default);
         await Task.WhenAny(found.Task, running);
 
         (await Source.RunToolAsync("shard cancel")).AssertSuccess();
@@ -246,6 +247,38 @@ public sealed class SlotMoveTests : SlotMoveTestBase
 
         void OnProgress(string status, double progress) =>
             _ = status.StartsWith("Waiting", StringComparison.Ordinal) || found.TrySetResult();
+    }
+
+    [Fact]
+    public async Task A_run_does_not_start_a_move_again_that_was_canceled_during_an_outage()
+    {
+        var adding = await AddUntilAsync(response => response.Index > 0);
+        using var link = new Link();
+        using var http = new HttpClient(link);
+        var outage = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var rebalancer = new ShardRebalancer(CreateClient(http), Urls, []) { OnProgress = CutOffOnceMoving };
+        var running = rebalancer.RunAsync(default).WaitAsync(Eventually.Deadline);
+        await Task.WhenAny(outage.Task, running);
+
+        (await Source.RunToolAsync("shard cancel")).AssertSuccess();
+        Resumed.SetResult();
+        Assert.Contains("was canceled", (await adding).Error);
+        link.IsDown = false;
+
+        Assert.Contains("was canceled", (await Assert.ThrowsAsync<NodeException>(() => running)).Message);
+
+        // Cuts the link when the run has seen the move. The next call reports a failed poll.
+        void CutOffOnceMoving(string status, double progress)
+        {
+            if (link.IsDown)
+            {
+                outage.TrySetResult();
+            }
+            else if (!outage.Task.IsCompleted)
+            {
+                link.IsDown = !status.StartsWith("Waiting", StringComparison.Ordinal);
+            }
+        }
     }
 
     [Fact]
@@ -303,8 +336,20 @@ public sealed class SlotMoveTests : SlotMoveTestBase
         await Assert.ThrowsAsync<MoveException>(() => exporter.HandlePullAsync(move, new() { Page = 1 }));
     }
 
+    private static ShardClient CreateClient(HttpClient http) =>
+        new(new NodeClient(http) { Credentials = new("Bearer", TestShard.Secret) });
+
     private Task<ShardResponse> PullAsTakingOverAsync(long index) =>
         Source.Nodes.Leader.Services.GetRequiredService<SlotMover>().Exporter.HandlePullAsync(
             SourceRouter.Map!.Move! with { Phase = MovePhase.TakingOver, SourceIndex = index },
             new() { IsFallingBehind = true });
+
+    private sealed class Link() : DelegatingHandler(NodeClient.CreateHandler(null))
+    {
+        public bool IsDown { get; set; }
+
+        protected override Task<HttpResponseMessage> SendAsync(
+            HttpRequestMessage request, CancellationToken cancellationToken) =>
+            IsDown ? throw new HttpRequestException("The link is down.") : base.SendAsync(request, cancellationToken);
+    }
 }

@@ -8,6 +8,8 @@ internal sealed partial class Oracle
 
     private readonly Dictionary<Machine, ConfigEntry> _lastCheckedConfigs = [];
     private readonly Dictionary<string, long> _votersUntil = []; // The entry that last removed each former voter.
+    private readonly Dictionary<string, long> _membersUntil = []; // The same, including learners.
+    private readonly HashSet<long> _memberCampaignTerms = [];
     private readonly HashSet<(long Term, string Candidate, string Voter)> _votes = [];
     private readonly List<(Machine Sender, Message Message, bool MayDepose)> _challenges = []; // In the current step.
 
@@ -30,7 +32,11 @@ internal sealed partial class Oracle
     {
         // A leader that has been replaced has to step down, whichever node tells it so.
         var isReplaced = _leaders.Keys.Max() > leader.Replica!.Raft.Term;
-        _challenges.Add((sender, message, MayDepose: isReplaced || world.IsMember(sender)));
+
+        // Until a leader knows that a removal is committed, that node is its peer, and may pass on a member's term.
+        var isPassedOn = leader.Replica.Raft.CommitIndex < _membersUntil.GetValueOrDefault(sender.Name)
+            && _memberCampaignTerms.Contains(message.Term);
+        _challenges.Add((sender, message, MayDepose: isReplaced || isPassedOn || world.IsMember(sender)));
     }
 
     // The log on disk has only a placeholder for a configuration, so its content is taken from the nodes.
@@ -92,6 +98,10 @@ internal sealed partial class Oracle
         if (message is VoteResponse { IsGranted: true })
         {
             _votes.Add((message.Term, to, machine.Name));
+        }
+        else if (message is RequestVote && world.IsMember(machine))
+        {
+            _memberCampaignTerms.Add(message.Term);
         }
     }
 
@@ -155,6 +165,7 @@ internal sealed partial class Oracle
         {
             var isLearner = member.Role == MemberRole.Learner;
             world.Count(isLearner ? "learner removed" : "voter removed");
+            _membersUntil[member.NodeId] = committed.Index;
             if (!isLearner)
             {
                 _votersUntil[member.NodeId] = committed.Index;

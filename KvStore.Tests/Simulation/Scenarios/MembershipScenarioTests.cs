@@ -152,6 +152,36 @@ public sealed class MembershipScenarioTests
     }
 
     [Fact]
+    public void A_removed_node_passes_a_members_term_to_a_leader_that_has_not_seen_the_removal_commit()
+    {
+        var cluster = new Scenario(writeQuorum: 1, nodeCount: 4);
+        var removalIndex = cluster.LastIndexOf("leader") + 2; // The entry after the joint configuration.
+        cluster.World.Network.Filter = (_, _, message) => message.CommitIndex < removalIndex;
+        Remove(cluster, "follower3");
+        cluster.Wait(0.1);
+        cluster.Crash("leader");
+        cluster.DropEntriesAbove(removalIndex); // The successor cannot commit anything.
+        cluster.WaitUntil(() => cluster.World.Leader is not null);
+        var successor = cluster.Leader;
+        var candidate = successor == "follower1" ? "follower2" : "follower1";
+        cluster.WaitUntil(() => cluster.GetRaft(candidate).State.Clock.IsSynchronizedInTerm);
+        var term = cluster.GetRaft(successor).Term;
+
+        // Only the removed node can tell the successor of the election.
+        cluster.World.Network.Filter = (from, to, _) => from != candidate || to != successor;
+        cluster.ForceCampaign(candidate);
+        cluster.WaitUntil(() => cluster.World.Leader is null);
+
+        Assert.Equal(term + 1, cluster.GetRaft(successor).Term);
+        Assert.Equal(term + 1, cluster.GetRaft("follower3").Term);
+        Assert.True(cluster.GetRaft(successor).CommitIndex < removalIndex);
+        cluster.Heal();
+        cluster.AssertWritesResume();
+        cluster.Start("leader");
+        AssertMembers(cluster, "leader", "follower1", "follower2");
+    }
+
+    [Fact]
     public void An_isolated_leader_that_is_removed_stops_serving_when_the_network_heals()
     {
         var cluster = new Scenario(writeQuorum: 1, nodeCount: 4);

@@ -48,7 +48,7 @@ public sealed record PreVote(
 /// <param name="LastPosition">The last entry in the responder's log.</param>
 /// <param name="BelongsToCluster">
 /// The responder's log is not empty, so the requester must not bootstrap a new cluster. A store that replaces a
-/// damaged one counts too, however empty it is.
+/// damaged one counts too, however empty it is, and so does a node that was started to join an existing cluster.
 /// </param>
 /// <param name="RequestId">The ID of the request.</param>
 /// <param name="Clock">The responder's estimate of the current time.</param>

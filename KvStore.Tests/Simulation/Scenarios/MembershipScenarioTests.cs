@@ -242,6 +242,35 @@ public sealed class MembershipScenarioTests
     }
 
     [Fact]
+    public void An_empty_first_node_does_not_bootstrap_a_second_cluster_with_nodes_that_use_JOIN()
+    {
+        var cluster = new Scenario(writeQuorum: 1, nodeCount: 3, spareCount: 1);
+        var clusterId = cluster.World.ClusterId;
+
+        // The first node keeps NODES. A probe gives it a cluster ID, so the handshake would not compare that list.
+        cluster.World.Network.Filter = (_, to, message) => to != "leader" || message is Probe;
+        cluster.RestartWithEmptyDisk("leader");
+        cluster.AssertWritesResume();
+        cluster.WaitUntil(() => cluster.GetRaft("leader").ClusterId == clusterId);
+        Assert.True(cluster.AddMember("follower3"));
+        cluster.WaitUntil(() => cluster.World.Oracle.CommittedConfig is { IsSettled: true, Members.Count: 4 });
+        foreach (var name in (string[])["leader", "follower1", "follower2"])
+        {
+            cluster.Wait(3); // A new leader has to find out which voters are healthy.
+            Remove(cluster, name);
+        }
+
+        cluster.RestartWithEmptyDisk("follower1");
+        cluster.RestartWithEmptyDisk("follower2");
+        cluster.Heal();
+        cluster.Wait(10);
+
+        Assert.Equal(clusterId, cluster.World.ClusterId);
+        Assert.True(cluster.AddMember("leader"));
+        AssertMembers(cluster, "leader", "follower3");
+    }
+
+    [Fact]
     public void A_node_that_missed_a_change_follows_a_leader_that_it_has_never_heard_of()
     {
         var cluster = new Scenario(writeQuorum: 1, nodeCount: 3, spareCount: 1);

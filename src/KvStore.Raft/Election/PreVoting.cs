@@ -119,7 +119,7 @@ internal sealed class PreVoting(
             IsGranted: couldVote && isUpToDate,
             HasNewerLog: couldVote && !isUpToDate,
             state.Log.LastPosition,
-            BelongsToCluster: state.LastIndex > 0 || ReplacesStore,
+            BelongsToCluster: state.LastIndex > 0 || ReplacesStore || state.BootstrapNodeId is null,
             request.RequestId,
             state.ClockReading));
     }

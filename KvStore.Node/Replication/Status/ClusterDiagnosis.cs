@@ -126,7 +126,10 @@ internal sealed class ClusterDiagnosis(RaftStatus raft, IPeerNetwork network)
                 + $"Start {ListDisconnectedPeers()}.";
         }
 
-        return "The cluster has no leader; an election is in progress.";
+        return raft is { ClusterId.Length: > 0, LastIndex: 0, IsVoter: false }
+            ? "The cluster has no leader, and this node is empty, so it waits for the others to elect one. If they "
+                + "have lost their data too, see docs/how-to/restore-a-cluster.md."
+            : "The cluster has no leader; an election is in progress.";
     }
 
     private string ListDisconnectedPeers() =>

@@ -241,17 +241,18 @@ public sealed class MembershipScenarioTests
         AssertMembers(cluster, "follower1", "follower2");
     }
 
-    [Fact]
-    public void An_empty_first_node_does_not_bootstrap_a_second_cluster_with_nodes_that_use_JOIN()
+    // All initial nodes end up removed and empty. Either a probe or JOIN is the only sign that their cluster exists.
+    [Theory]
+    [InlineData(true, false)]
+    [InlineData(false, true)]
+    public void An_empty_first_node_does_not_bootstrap_a_second_cluster(bool isProbed, bool othersJoin)
     {
         var cluster = new Scenario(writeQuorum: 1, nodeCount: 3, spareCount: 1);
         var clusterId = cluster.World.ClusterId;
-
-        // The first node keeps NODES. A probe gives it a cluster ID, so the handshake would not compare that list.
-        cluster.World.Network.Filter = (_, to, message) => to != "leader" || message is Probe;
+        cluster.World.Network.Filter = (_, to, message) => to != "leader" || (isProbed && message is Probe);
         cluster.RestartWithEmptyDisk("leader");
         cluster.AssertWritesResume();
-        cluster.WaitUntil(() => cluster.GetRaft("leader").ClusterId == clusterId);
+        cluster.WaitUntil(() => !isProbed || cluster.GetRaft("leader").ClusterId == clusterId);
         Assert.True(cluster.AddMember("follower3"));
         cluster.WaitUntil(() => cluster.World.Oracle.CommittedConfig is { IsSettled: true, Members.Count: 4 });
         foreach (var name in (string[])["leader", "follower1", "follower2"])
@@ -260,12 +261,21 @@ public sealed class MembershipScenarioTests
             Remove(cluster, name);
         }
 
-        cluster.RestartWithEmptyDisk("follower1");
-        cluster.RestartWithEmptyDisk("follower2");
+        foreach (var machine in cluster.World.Machines[1..3])
+        {
+            machine.Wipe();
+            machine.Joins = othersJoin;
+            machine.Start();
+        }
+
+        cluster.World.GetMachine("leader").Restart();
+        Assert.Equal(0, cluster.LastIndexOf("leader"));
         cluster.Heal();
         cluster.Wait(10);
 
         Assert.Equal(clusterId, cluster.World.ClusterId);
+        var problem = new ClusterDiagnosis(cluster.GetRaft("leader"), network: null!).DescribeProblem();
+        Assert.Equal(isProbed, problem!.Contains("this node is empty", StringComparison.Ordinal));
         Assert.True(cluster.AddMember("leader"));
         AssertMembers(cluster, "leader", "follower3");
     }

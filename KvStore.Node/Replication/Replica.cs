@@ -265,7 +265,9 @@ internal sealed class Replica
 
         // During a leadership transfer, commands stay queued so that the target can catch up, unless the queue is full.
         // With a slow disk it is full after every fsync, and the target would never catch up.
-        var mustDrain = Commands.QueuedCount >= _options.Limits.MaxPendingEntries && !Policies.Disk.IsSlow;
+        var mustDrain = Commands.QueuedCount >= _options.Limits.MaxPendingEntries
+            && !Policies.Disk.IsSlow
+            && !Raft.IsSuccessorCampaigning;
         var shouldPropose = _proposer.HasStrandedClients
             || (batchDelay == TimeSpan.Zero && (!Raft.IsTransferringLeadership || mustDrain));
         if (shouldPropose && !Quota.IsAwaitingReports)

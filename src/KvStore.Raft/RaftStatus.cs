@@ -58,6 +58,12 @@ public sealed class RaftStatus
     /// <summary>Whether a leadership transfer is in progress, during which new proposals must wait.</summary>
     public bool IsTransferringLeadership => _state.Leader?.Transfer.IsInProgress ?? false;
 
+    /// <summary>
+    /// Whether the target of a transfer has been told to campaign. A further entry would cost it the votes of the nodes
+    /// that have that entry.
+    /// </summary>
+    public bool IsSuccessorCampaigning => _state.Leader?.Transfer.IsTargetCampaigning ?? false;
+
     /// <summary>Whether this node is the leader, and sends a heartbeat at the end of this step.</summary>
     public bool IsHeartbeatDue => _state.Leader?.IsHeartbeatDue ?? false;
 

@@ -319,7 +319,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     // receiving a snapshot (Rule 12). That follower then needs another one, and cannot replace the flapping node.
     private List<Peer> GetAwaitedReceivers(List<Machine> outside)
     {
-        if (world.Leader is not { Replica.Raft: { } raft } leader || outside.Contains(leader))
+        if (world.Leader is not { Replica.Raft: { } raft } leader)
         {
             return [];
         }
@@ -329,8 +329,12 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         var shortHalves = Array.FindAll(new ExpectedConfig(raft.Members).Halves, half =>
         {
             var readyCount = followers.Count(peer => peer.SnapshotIndex == 0 && half.Contains(peer.Id));
-            var copyCount = readyCount + (half.Contains(leader.Name) ? 1 : 0);
-            return readyCount < writeQuorum || copyCount <= ExpectedConfig.GetTolerance(half.Length);
+
+            // A leader outside the core is excused only if one of the ready nodes would have to wait in its place.
+            var (followerCount, copyCount) = outside.Contains(leader)
+                ? (readyCount - 1, readyCount)
+                : (readyCount, readyCount + (half.Contains(leader.Name) ? 1 : 0));
+            return followerCount < writeQuorum || copyCount <= ExpectedConfig.GetTolerance(half.Length);
         });
         return _snapshots.GetReceivers(leader)
             .FindAll(peer => followers.Contains(peer) && Array.Exists(shortHalves, half => half.Contains(peer.Id)));

@@ -229,6 +229,50 @@ public sealed class ScenarioTests
         Assert.NotEqual("leader", cluster.Leader);
     }
 
+    // One more entry would outdate the log of the target, which would depose the leader and then lose its election.
+    [Theory]
+    [InlineData("full queue")]
+    [InlineData("new store")]
+    [InlineData("new format")]
+    public void A_leader_appends_nothing_while_its_successor_campaigns(string cause)
+    {
+        var cluster = new Scenario(writeQuorum: 1, limits: new RaftLimits { MaxPendingEntries = 5 }, nodeCount: 3);
+        if (cause == "new format")
+        {
+            cluster.World.Machines.ForEach(machine => machine.Format = FormatVersions.Latest + 1);
+            cluster.Crash("leader", "follower1", "follower2");
+            cluster.Start("leader");
+            cluster.Start("follower1");
+            cluster.AssertWritesResume();
+        }
+
+        var isSent = false;
+        cluster.World.Network.Filter = (_, _, message) =>
+        {
+            isSent |= message is TimeoutNow;
+            return message is not TimeoutNow;
+        };
+        cluster.World.Leader!.Post(leader => leader.RaftNode.TransferLeadership("follower1", TimeSpan.FromSeconds(1)));
+        cluster.WaitUntil(() => isSent);
+        var lastIndex = cluster.LastIndexOf("leader");
+
+        switch (cause)
+        {
+            case "full queue":
+                cluster.Update("leader", KeyOperation.Put, count: 5);
+                break;
+            case "new store":
+                cluster.RestartWithEmptyDisk("follower2");
+                break;
+            default:
+                cluster.Start("follower2");
+                break;
+        }
+
+        cluster.WaitUntil(() => cluster.LastIndexOf("leader") > lastIndex);
+        Assert.False(cluster.GetRaft("leader").IsTransferringLeadership);
+    }
+
     [Fact]
     public void A_leader_that_shuts_down_tries_a_third_follower_if_two_transfers_fail()
     {

@@ -17,6 +17,9 @@ internal sealed class LeadershipTransfer(RaftState state)
 
     public bool IsInProgress => _target is not null;
 
+    /// <inheritdoc cref="RaftStatus.IsSuccessorCampaigning"/>
+    public bool IsTargetCampaigning => IsInProgress && _hasSentTimeoutNow;
+
     /// <summary>When the current phase times out; <see cref="TimeSpan.MaxValue"/> if there is no transfer.</summary>
     public TimeSpan NextTimer => IsInProgress ? _deadline ?? state.Now : TimeSpan.MaxValue;
 

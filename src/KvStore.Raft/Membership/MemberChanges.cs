@@ -39,7 +39,8 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
             }
         }
 
-        if ((isHeartbeat || state.Quorum.IsJoint || state.Quorum.HasLearners) && IsConfigCommitted)
+        var mayHaveWork = isHeartbeat || state.Quorum.IsJoint || state.Quorum.HasLearners;
+        if (mayHaveWork && IsConfigCommitted && !leader.Transfer.IsTargetCampaigning)
         {
             _ = TryListStore() || TryLeaveJointConfig() || TryPromoteLearner() || TryRecordAddresses();
         }

@@ -188,7 +188,7 @@ internal sealed class Membership(RaftState state)
     /// <summary>Raises the cluster's format once all nodes are connected and can read a newer one (Rule 16).</summary>
     public void UpgradeFormat()
     {
-        if (CommonFormat > state.Format)
+        if (CommonFormat > state.Format && !state.Leader!.Transfer.IsTargetCampaigning)
         {
             state.AppendConfig(state.Log.ConfigAt(state.LastIndex)! with { Format = CommonFormat });
             state.Output.Emit(new RaftEvent.FormatUpgraded(state.Format));

@@ -264,12 +264,14 @@ internal sealed class Replica
         var batchDelay = mayDelayBatch ? Commands.GetBatchDelay(Executor.OffloadedCount) : TimeSpan.Zero;
 
         // During a leadership transfer, commands stay queued so that the target can catch up, unless the queue is full.
-        // With a slow disk it is full after every fsync, and the target would never catch up.
+        // With a slow disk it is full after every fsync, and the target would never catch up. Once the target
+        // campaigns, a further entry would cost it the election.
+        var wasTransferring = Raft.IsTransferringLeadership;
         var mustDrain = Commands.QueuedCount >= _options.Limits.MaxPendingEntries
             && !Policies.Disk.IsSlow
             && !Raft.IsSuccessorCampaigning;
         var shouldPropose = _proposer.HasStrandedClients
-            || (batchDelay == TimeSpan.Zero && (!Raft.IsTransferringLeadership || mustDrain));
+            || (batchDelay == TimeSpan.Zero && (!wasTransferring || mustDrain));
         if (shouldPropose && !Quota.IsAwaitingReports)
         {
             _proposer.ProposePending();
@@ -290,7 +292,8 @@ internal sealed class Replica
         var untilApply = _applier.ApplyIfDue();
         var untilStatus = StatusPublisher.PublishIfDue();
         var mayPropose = shouldPropose && !Quota.IsAwaitingReports;
-        if (_inbox.HasPostedActions || (mayPropose && _proposer.HasPending))
+        var hasTransferEnded = wasTransferring && !Raft.IsTransferringLeadership;
+        if (_inbox.HasPostedActions || hasTransferEnded || (mayPropose && _proposer.HasPending))
         {
             return TimeSpan.Zero;
         }

@@ -153,8 +153,11 @@ internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode 
     // the peer was sent (the Bounded Resources invariant). No fixed limit would do, because a larger snapshot takes
     // longer. With this one, a single snapshot of any size is enough if it is transferred faster than the log grows.
     // Writes that pile up uncommitted meanwhile come on top, because they may be waiting for that very peer.
-    private bool CanKeepEntriesAfter(long index, Peer peer) =>
-        CanKeepEntriesAfter(index, (long)peer.LastChunkNumber * limits.MaxMessageBytes);
+    private bool CanKeepEntriesAfter(long index, Peer peer)
+    {
+        long chunkCount = Math.Max(peer.LastChunkNumber, peer.SnapshotIndex > 0 ? 1 : 0); // The first has the number 0.
+        return CanKeepEntriesAfter(index, chunkCount * limits.MaxMessageBytes);
+    }
 
     private bool CanKeepEntriesAfter(long index, long snapshotBytes)
     {

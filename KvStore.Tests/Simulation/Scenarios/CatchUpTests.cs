@@ -96,6 +96,24 @@ public sealed class CatchUpTests
         Assert.Single(_snapshotIds);
     }
 
+    [Fact]
+    public void The_log_is_kept_for_a_snapshot_whose_first_chunk_is_not_acknowledged_yet()
+    {
+        var cluster = CreateCluster(keyCount: 40, Limits);
+        var peer = cluster.GetRaft("leader").FindPeer(Follower)!;
+        cluster.World.Network.MaxDelayMs = 20;
+        cluster.RestartWithEmptyDisk(Follower);
+        cluster.WaitUntil(() => peer.SnapshotIndex > 0);
+
+        cluster.World.GetMachine(Follower).Pause(TimeSpan.FromSeconds(3));
+        cluster.Update("leader", KeyOperation.Put, count: 200);
+        Assert.Equal(0, peer.LastChunkNumber);
+        cluster.Wait(10);
+
+        Assert.Equal(cluster.LastIndexOf("leader"), cluster.LastIndexOf(Follower));
+        Assert.Single(_snapshotIds);
+    }
+
     private static int CountEntries(RaftStatus node) => (int)(node.LastIndex - node.FirstIndex + 1);
 
     private Scenario CreateCluster(int keyCount, RaftLimits limits)

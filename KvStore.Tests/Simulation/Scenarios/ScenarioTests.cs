@@ -274,6 +274,23 @@ public sealed class ScenarioTests
     }
 
     [Fact]
+    public void Writes_that_have_waited_for_a_failed_transfer_do_not_wait_for_a_heartbeat_too()
+    {
+        var cluster = new Scenario();
+        cluster.Wait(5.3); // Between two heartbeats.
+        cluster.World.Network.Filter = (_, _, message) => message is not TimeoutNow;
+        cluster.World.Leader!.Post(leader => leader.RaftNode.TransferLeadership("follower1", TimeSpan.FromSeconds(1)));
+        var lastIndex = cluster.LastIndexOf("leader");
+        cluster.Write("leader");
+        Assert.Equal(lastIndex, cluster.LastIndexOf("leader"));
+
+        cluster.WaitUntil(() => !cluster.GetRaft("leader").IsTransferringLeadership);
+        cluster.Wait(0.001);
+
+        Assert.Equal(lastIndex + 1, cluster.LastIndexOf("leader"));
+    }
+
+    [Fact]
     public void A_leader_that_shuts_down_tries_a_third_follower_if_two_transfers_fail()
     {
         var cluster = new Scenario();

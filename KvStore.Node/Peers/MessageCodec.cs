@@ -289,6 +289,7 @@ internal static class MessageCodec
             IsUnfitToLead = response.Health.IsUnfitToLead,
             IsDamaged = response.IsDamaged,
             IsStopping = response.IsStopping,
+            IsApplyBehind = response.IsApplyBehind,
             LeaseRequestMs = response.LeaseRequestMs,
             HeadroomBytesPlusOne = response.Health.HeadroomBytes + 1 ?? 0,
             OverdraftBytes = response.Health.OverdraftBytes,
@@ -339,6 +340,7 @@ internal static class MessageCodec
             HasActiveMajority = fields.HasActiveMajority,
             IsDamaged = fields.IsDamaged,
             IsStopping = fields.IsStopping,
+            IsApplyBehind = fields.IsApplyBehind,
             Health = new NodeHealth(
                 fields.IsUnfitToLead,
                 fields.HeadroomBytesPlusOne > 0 ? fields.HeadroomBytesPlusOne - 1 : null,

@@ -32,6 +32,9 @@ internal sealed class Applier(
     private const int RowWindowFactor = 3;
     private const int KeysPerEntry = 6;
 
+    // The backlog at which new entries have to wait, as a multiple of MaxApplyEntries: 256,000 entries or 125 MiB.
+    private const int MaxBacklogFactor = 32;
+
     private static readonly TimeSpan ApplyInterval = TimeSpan.FromMilliseconds(150);
 
     // Bulk writes and unindexed entries are ingested as SST files. Fewer, larger files cause less compaction.
@@ -44,6 +47,12 @@ internal sealed class Applier(
     private int _applyThreshold; // The number of entries that triggers an apply before the interval has elapsed.
     private bool _isApplyingOnWorker;
 
+    /// <summary>
+    /// Whether so many entries wait for their batch that the log must not grow (Rule 12). They are in memory, and a
+    /// worker can be slower than the loop.
+    /// </summary>
+    public bool IsBehind { get; private set; }
+
     /// <summary>Applies entries if enough of them have accumulated or the interval has elapsed.</summary>
     /// <returns>The time until the next apply is due; <see cref="TimeSpan.MaxValue"/> if none is scheduled.</returns>
     public TimeSpan ApplyIfDue()
@@ -53,7 +62,18 @@ internal sealed class Applier(
             runOnWorker(measure, static () => { });
         }
 
-        var targetIndex = Math.Min(state.GetApplyTarget(raft.Status.ApplicableIndex), hasher.ApplyLimit);
+        var targetIndex = state.GetApplyTarget(raft.Status.ApplicableIndex);
+        var wait = ApplyIfDue(Math.Min(targetIndex, hasher.ApplyLimit));
+
+        // The batch in progress does not count, so that applying one large write holds up no others.
+        var maxEntries = (long)MaxBacklogFactor * options.MaxApplyEntries;
+        var bytes = raft.Status.GetLogBytesAfter(state.ApplyingIndex) - raft.Status.GetLogBytesAfter(targetIndex);
+        IsBehind = Math.Max(targetIndex - state.ApplyingIndex, bytes / BytesPerEntry) >= maxEntries;
+        return wait;
+    }
+
+    private TimeSpan ApplyIfDue(long targetIndex)
+    {
         var backlog = targetIndex - state.AppliedIndex;
 
         // Applying bulk writes takes fsyncs, during which the target of a leadership transfer could not catch up.

@@ -270,14 +270,17 @@ internal sealed class Replica
         var mustDrain = Commands.QueuedCount >= _options.Limits.MaxPendingEntries
             && !Policies.Disk.IsSlow
             && !Raft.IsSuccessorCampaigning;
-        var shouldPropose = _proposer.HasStrandedClients
-            || (batchDelay == TimeSpan.Zero && (!wasTransferring || mustDrain));
+        var wasApplyBehind = _applier.IsBehind;
+        var awaitsApply = wasApplyBehind && _proposer.CanAcceptWrites;
+        var mustWait = (wasTransferring && !mustDrain) || awaitsApply;
+        var shouldPropose = _proposer.HasStrandedClients || (batchDelay == TimeSpan.Zero && !mustWait);
         if (shouldPropose && !Quota.IsAwaitingReports)
         {
             _proposer.ProposePending();
         }
 
         _inbox.DeliverMessages(RaftNode, Comparison);
+        RaftNode.SetApplyBehind(wasApplyBehind);
         Policies.BeforeReady();
         ProcessReady(RaftNode.Ready());
         PublishHealth();
@@ -292,8 +295,10 @@ internal sealed class Replica
         var untilApply = _applier.ApplyIfDue();
         var untilStatus = StatusPublisher.PublishIfDue();
         var mayPropose = shouldPropose && !Quota.IsAwaitingReports;
-        var hasTransferEnded = wasTransferring && !Raft.IsTransferringLeadership;
-        if (_inbox.HasPostedActions || hasTransferEnded || (mayPropose && _proposer.HasPending))
+        var hasWaitChanged = (wasTransferring && !Raft.IsTransferringLeadership)
+            || (awaitsApply && !_proposer.CanAcceptWrites)
+            || wasApplyBehind != _applier.IsBehind;
+        if (_inbox.HasPostedActions || hasWaitChanged || (mayPropose && _proposer.HasPending))
         {
             return TimeSpan.Zero;
         }

@@ -26,6 +26,7 @@ public sealed class MessageCodecTests
             Round = 4,
             WallClockMs = 6,
             HasActiveMajority = true,
+            IsApplyBehind = true,
             Health = new NodeHealth(IsUnfitToLead: true),
         },
         new AppendResponse(8, 5, null),

@@ -197,6 +197,9 @@ public sealed record AppendResponse(long MatchIndex, long VisibleIndex, IReadOnl
     /// <summary>Whether the follower is shutting down, and so must not become leader.</summary>
     public bool IsStopping { get; init; }
 
+    /// <summary>Whether the follower has so many entries left to apply that it wants no more (Rule 12).</summary>
+    public bool IsApplyBehind { get; init; }
+
     /// <summary>The follower's <see cref="RaftNode.Health"/>.</summary>
     public NodeHealth Health { get; init; }
 }

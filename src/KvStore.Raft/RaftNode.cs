@@ -217,6 +217,16 @@ public sealed class RaftNode
         _state.Follower?.RequestResponse();
     }
 
+    /// <summary>Sets whether the leader must hold entries back until this node has applied more (Rule 12).</summary>
+    public void SetApplyBehind(bool isBehind)
+    {
+        if (isBehind != _state.IsApplyBehind)
+        {
+            _state.IsApplyBehind = isBehind;
+            _state.Follower?.RequestResponse();
+        }
+    }
+
     /// <summary>
     /// Reports that the store is damaged (Rule 20). The node keeps voting and replicating until
     /// <see cref="RaftStatus.MayRebuild"/>, but sends no snapshots. If it leads, the driver should transfer leadership.

@@ -81,6 +81,9 @@ internal sealed class RaftState(
     /// <summary>Whether this node is shutting down, and so must not become leader.</summary>
     public bool IsStopping { get; set; }
 
+    /// <inheritdoc cref="AppendResponse.IsApplyBehind"/>
+    public bool IsApplyBehind { get; set; }
+
     /// <inheritdoc cref="RaftNode.Health"/>
     public NodeHealth Health { get; set; }
 

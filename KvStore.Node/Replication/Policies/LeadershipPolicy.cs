@@ -154,14 +154,17 @@ internal sealed class LeadershipPolicy(
 
     private bool IsReadyToLead(Progress preferred) => IsEligible(preferred)
         && !(QuorumHeadroom.IsFull(preferred) && quota.Followers.GetQuorumBytes() >= quota.Followers.AmpleBytes)
-        && preferred.LastResponse?.HasActiveMajority == true
+        && preferred.LastResponse is { HasActiveMajority: true, IsApplyBehind: false }
         && _raft.IsKeepingUp(preferred);
 
     private void TransferToBestFollower(bool mustKeepUp)
     {
         var target = _raft.Followers
             .Where(follower => IsEligible(follower) && _failedShutdownTargets?.Contains(follower.Peer.Id) != true)
-            .MaxBy(follower => (quota.Followers.HasAmpleHeadroom(follower), follower.MatchIndex));
+            .MaxBy(follower => (
+                follower.LastResponse is not { IsApplyBehind: true },
+                quota.Followers.HasAmpleHeadroom(follower),
+                follower.MatchIndex));
         if (target is not null && (!mustKeepUp || _raft.IsKeepingUp(target)))
         {
             TransferTo(target);

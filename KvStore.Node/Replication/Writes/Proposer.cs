@@ -53,10 +53,11 @@ internal sealed class Proposer(
     public TimeSpan? PostponedUntil =>
         _pacer.NextTimer is null || evictor.NextTimer < _pacer.NextTimer ? evictor.NextTimer : _pacer.NextTimer;
 
+    /// <summary>Whether this node leads, can commit, and is not stopping.</summary>
+    public bool CanAcceptWrites => raft.Role == Role.Leader && !raft.HasLostQuorum && _stopResult is null;
+
     private bool CanResumeAfterPreviousLease =>
         _awaitingPreviousLease.Count > 0 && (raft.PreviousLeaseExpiresAt is null || !CanAcceptWrites);
-
-    private bool CanAcceptWrites => raft.Role == Role.Leader && !raft.HasLostQuorum && _stopResult is null;
 
     /// <summary>Whether clients are blocked although this node can no longer accept the write they wait for.</summary>
     public bool HasStrandedClients => commands.Blocked.Count > 0 && !CanAcceptWrites;

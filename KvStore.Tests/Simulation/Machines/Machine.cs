@@ -83,6 +83,9 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     /// </summary>
     public TimeSpan? LongRunningTime { get; set; }
 
+    /// <summary>The same for all other work off the loop.</summary>
+    public TimeSpan? WorkerTime { get; set; }
+
     /// <inheritdoc cref="MachineTime.WallClockSkew"/>
     public TimeSpan WallClockSkew { get => _time.WallClockSkew; set => _time.WallClockSkew = value; }
 
@@ -379,7 +382,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         world.Count(isLongRunning ? "long-running command" : "disk read");
         var incarnation = Incarnation;
         var completion = new TaskCompletionSource();
-        var duration = (isLongRunning ? LongRunningTime : null) ?? world.PickDuration(world.MaxBackgroundWorkMs);
+        var duration = (isLongRunning ? LongRunningTime : WorkerTime) ?? world.PickDuration(world.MaxBackgroundWorkMs);
 
         // After an fsync the loop's clock is ahead, and the worker's must not be behind it.
         world.Time.Schedule(_time.SyncDelay + duration, () =>

@@ -114,6 +114,33 @@ public sealed class CatchUpTests
         Assert.Single(_snapshotIds);
     }
 
+    [Theory]
+    [InlineData("leader")]
+    [InlineData(Follower)]
+    public void The_log_of_a_node_stops_growing_while_it_has_too_much_to_apply(string name)
+    {
+        var cluster = new Scenario(
+            limits: new RaftLimits(),
+            configure: options => options with { IdleCacheRetention = TimeSpan.FromHours(1) });
+        var machine = cluster.World.GetMachine(name);
+        var state = machine.Store!.State;
+        state.Visible.Read("key"u8); // A follower without readers would apply the small batch below on its loop.
+        string[] keys = ["key", "b", "c", "d"];
+        Array.ForEach(keys, key => cluster.Write("leader", key: key));
+        cluster.Wait(1);
+
+        // So many rows are ingested as a file, which a worker writes.
+        machine.WorkerTime = TimeSpan.FromSeconds(20);
+        cluster.Submit("leader", new SimulatedCommand(Id: 1_000, [.. keys.Select(key => (key, KeyOperation.Put))]));
+        cluster.WaitUntil(() => state.ApplyingIndex > state.AppliedIndex);
+        machine.WorkerTime = null;
+        var lastIndex = cluster.LastIndexOf("leader") + 600;
+        cluster.Update("leader", KeyOperation.Put, count: 600);
+
+        Assert.InRange(cluster.LastIndexOf(name) - state.ApplyingIndex, 320, 330);
+        cluster.WaitUntil(() => state.AppliedIndex == lastIndex);
+    }
+
     private static int CountEntries(RaftStatus node) => (int)(node.LastIndex - node.FirstIndex + 1);
 
     private Scenario CreateCluster(int keyCount, RaftLimits limits)

@@ -194,14 +194,15 @@ internal sealed class EntrySender(RaftState state, LeaderState leader, SnapshotT
         && follower is { IsStoreListed: true } or { IsDamaged: false }
         && IsWithinFlowControlLimits(follower);
 
-    // Rule 12: bounds the entries that a follower has not acknowledged, and those that are not yet visible on it.
+    // Rule 12: bounds the entries that a follower has not acknowledged, has not made visible, and has not applied.
     private bool IsWithinFlowControlLimits(Progress follower)
     {
         var limits = state.Options.Limits;
         var lastSentIndex = follower.NextIndex - 1;
         return state.Log.BytesBetween(follower.MatchIndex, lastSentIndex) < limits.MaxInflightBytes
             && state.Log.BytesBetween(follower.Visible.UpTo, lastSentIndex) < limits.MaxPendingBytes
-            && lastSentIndex - follower.Visible.UpTo < limits.MaxPendingEntries;
+            && lastSentIndex - follower.Visible.UpTo < limits.MaxPendingEntries
+            && follower.LastResponse is not { IsApplyBehind: true };
     }
 
     private long LastIndexOfNextMessage(Progress follower) =>

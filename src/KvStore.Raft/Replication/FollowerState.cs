@@ -147,6 +147,7 @@ internal sealed class FollowerState(
             HasActiveMajority = state.IsPreferredLeader && preVoting.HasActiveMajority,
             IsDamaged = state.IsDamaged,
             IsStopping = state.IsStopping,
+            IsApplyBehind = state.IsApplyBehind,
             LeaseRequestMs = _leaseRequestMs,
             Health = state.Health,
         });

@@ -84,6 +84,9 @@ public sealed class StateMachine
     /// <summary>The index of the last entry that has been applied.</summary>
     public long AppliedIndex => _writer.Cache.Entries.AppliedIndex;
 
+    /// <summary>The index up to which entries have been applied or are being applied.</summary>
+    public long ApplyingIndex => _applying is { IsObsolete: false } batch ? batch.LastIndex : AppliedIndex;
+
     /// <summary>The index of the last entry that has been added.</summary>
     public long LastIndex => _unindexed?.LastIndex ?? Entries.LastIndex;
 
@@ -176,9 +179,6 @@ public sealed class StateMachine
 
     /// <summary>Whether a snapshot has replaced the state machine, but has not been committed yet.</summary>
     internal bool HasPendingSnapshot => IsIndexing && _writer.Cache != _cache;
-
-    /// <summary>The index up to which entries have been applied or are being applied.</summary>
-    internal long ApplyingIndex => _applying is { IsObsolete: false } batch ? batch.LastIndex : AppliedIndex;
 
     /// <summary>The column family that receives the next snapshot.</summary>
     internal ColumnFamily InactiveFamily =>

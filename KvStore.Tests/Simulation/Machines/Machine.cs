@@ -83,7 +83,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     /// </summary>
     public TimeSpan? LongRunningTime { get; set; }
 
-    /// <summary>The same for all other work off the loop.</summary>
+    /// <summary>The time that work on a worker thread takes; null for a random time.</summary>
     public TimeSpan? WorkerTime { get; set; }
 
     /// <inheritdoc cref="MachineTime.WallClockSkew"/>

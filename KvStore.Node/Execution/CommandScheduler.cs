@@ -69,14 +69,14 @@ internal sealed class CommandScheduler(
     public static void Suspend(PendingCommand command) => command.Pipeline?.Current = command;
 
     /// <summary>Returns whether <see cref="Dequeue"/> might return a command.</summary>
-    /// <param name="allowBlocked">Whether blocked commands can be retried.</param>
-    public bool HasPending(bool allowBlocked)
+    /// <inheritdoc cref="Dequeue" path="/param"/>
+    public bool HasPending(bool allowWaiting, bool allowBlocked)
     {
         var hasWaiting = commands.QueuedCount > 0
             || _resumed.Count > 0
             || _nextExclusive.Count > 0
             || (allowBlocked && commands.Blocked.HasReadyKeys);
-        return (hasWaiting && Exclusive is null && !IsPaused)
+        return (hasWaiting && allowWaiting && Exclusive is null && !IsPaused)
             || (_afterBackdated.Count > 0 && !IsBackdating)
             || !_reserved.IsEmpty
             || !_finished.IsEmpty;
@@ -86,9 +86,12 @@ internal sealed class CommandScheduler(
     /// Returns the next command, or null if none can proceed. The caller must pass the command to
     /// <see cref="Offload"/>, <see cref="Suspend"/> or <see cref="OnSequenced"/>.
     /// </summary>
+    /// <param name="allowWaiting">
+    /// False to return only the <see cref="Exclusive"/> command, for which reads may be waiting.
+    /// </param>
     /// <param name="allowBlocked">Whether blocked commands can be retried.</param>
     /// <param name="allowSettingsChange">Whether the command can be a settings change.</param>
-    public PendingCommand? Dequeue(bool allowBlocked, bool allowSettingsChange)
+    public PendingCommand? Dequeue(bool allowWaiting, bool allowBlocked, bool allowSettingsChange)
     {
         if (!IsBackdating && _afterBackdated.TryDequeue(out var action))
         {
@@ -101,7 +104,7 @@ internal sealed class CommandScheduler(
             return exclusive;
         }
 
-        if (Exclusive is not null || IsPaused)
+        if (!allowWaiting || Exclusive is not null || IsPaused)
         {
             return null;
         }

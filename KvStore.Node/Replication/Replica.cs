@@ -258,6 +258,7 @@ internal sealed class Replica
         _inbox.RunPostedActions(this);
         PublishHealth();
         Tick();
+        RaftNode.SetApplyBehind(_applier.IsBehind);
         Reads.StartConfirmation();
 
         var mayDelayBatch = _scheduler.Exclusive is null && _proposer.PostponedUntil is null;
@@ -265,22 +266,17 @@ internal sealed class Replica
 
         // During a leadership transfer, commands stay queued so that the target can catch up, unless the queue is full.
         // With a slow disk it is full after every fsync, and the target would never catch up. Once the target
-        // campaigns, a further entry would cost it the election.
+        // campaigns, there is no exception: a further entry would cost it the election.
         var wasTransferring = Raft.IsTransferringLeadership;
-        var mustDrain = Commands.QueuedCount >= _options.Limits.MaxPendingEntries
-            && !Policies.Disk.IsSlow
-            && !Raft.IsSuccessorCampaigning;
-        var wasApplyBehind = _applier.IsBehind;
-        var awaitsApply = wasApplyBehind && _proposer.CanAcceptWrites;
-        var mustWait = (wasTransferring && !mustDrain) || awaitsApply;
-        var shouldPropose = _proposer.HasStrandedClients || (batchDelay == TimeSpan.Zero && !mustWait);
+        var mustDrain = Commands.QueuedCount >= _options.Limits.MaxPendingEntries && !Policies.Disk.IsSlow;
+        var shouldPropose = !Raft.IsSuccessorCampaigning
+            && (_proposer.HasStrandedClients || (batchDelay == TimeSpan.Zero && (!wasTransferring || mustDrain)));
         if (shouldPropose && !Quota.IsAwaitingReports)
         {
             _proposer.ProposePending();
         }
 
         _inbox.DeliverMessages(RaftNode, Comparison);
-        RaftNode.SetApplyBehind(wasApplyBehind);
         Policies.BeforeReady();
         ProcessReady(RaftNode.Ready());
         PublishHealth();
@@ -296,8 +292,7 @@ internal sealed class Replica
         var untilStatus = StatusPublisher.PublishIfDue();
         var mayPropose = shouldPropose && !Quota.IsAwaitingReports;
         var hasWaitChanged = (wasTransferring && !Raft.IsTransferringLeadership)
-            || (awaitsApply && !_proposer.CanAcceptWrites)
-            || wasApplyBehind != _applier.IsBehind;
+            || Raft.IsApplyBehind != _applier.IsBehind;
         if (_inbox.HasPostedActions || hasWaitChanged || (mayPropose && _proposer.HasPending))
         {
             return TimeSpan.Zero;

@@ -251,7 +251,8 @@ public sealed class CommandExecutorTests : IDisposable
             scheduler.Offload(command, term: 1);
         }
 
-        PendingCommand? Dequeue() => scheduler.Dequeue(allowBlocked: true, allowSettingsChange: true);
+        PendingCommand? Dequeue() =>
+            scheduler.Dequeue(allowWaiting: true, allowBlocked: true, allowSettingsChange: true);
     }
 
     private async Task<PendingCommand> SubmitAsync(string key, long requestBytes = 0)

@@ -143,6 +143,9 @@ public sealed class RaftStatus
     /// <summary>Whether this node's store is damaged, so that the node avoids leading and asks to rebuild.</summary>
     public bool IsDamaged => _state.IsDamaged;
 
+    /// <summary>Whether this node has so many entries to apply that its log must not grow (Rule 12).</summary>
+    public bool IsApplyBehind => _state.IsApplyBehind;
+
     /// <summary>Whether the leader has allowed this node to replace its damaged store (Rule 20).</summary>
     public bool MayRebuild => _state.MayRebuild;
 

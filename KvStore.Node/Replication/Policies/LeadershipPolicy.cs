@@ -3,7 +3,7 @@ namespace KvStore.Node.Replication;
 /// <summary>
 /// Decides when the leader transfers leadership, and to whom (Rule 13): to the preferred leader when that node is
 /// ready, and to the most up-to-date follower when this node is shutting down, its disk is slow or full, its store is
-/// damaged, it cannot serve its clients or commit their writes in time, or it is being removed.
+/// damaged, it cannot serve its clients or commit or apply their writes in time, or it is being removed.
 /// </summary>
 internal sealed class LeadershipPolicy(
     string nodeId, RaftNode raftNode, DiskQuota quota, SlowDiskDetector disk, LateCommitDetector commits)
@@ -16,11 +16,15 @@ internal sealed class LeadershipPolicy(
     // With a slow disk the target can be far behind, because no entries are sent during an fsync.
     private static readonly TimeSpan SlowDiskCatchUpTimeout = TimeSpan.FromSeconds(5);
 
+    // Longer than a batch takes in a bulk load, which would slow down any other leader as much.
+    private static readonly TimeSpan MaxApplyStall = TimeSpan.FromSeconds(10);
+
     private readonly RaftStatus _raft = raftNode.Status;
     private readonly FailbackBackoff _backoff = new();
     private (Progress Follower, TimeSpan Since)? _readyToLead; // The preferred leader, while it could take over.
     private List<string>? _failedShutdownTargets; // Null unless this leader is shutting down.
     private (TimeSpan At, long LastIndex)? _lateCommits; // Null unless this leader has just found its commits late.
+    private TimeSpan? _applyBehindSince;
     private bool _isRetryDue;
 
     /// <summary>Whether a thread that serves clients makes no progress. Any thread may set it.</summary>
@@ -46,6 +50,7 @@ internal sealed class LeadershipPolicy(
     /// <summary>At each heartbeat, starts a transfer if the preferred leader is ready or this node is unfit.</summary>
     public void TransferIfDue()
     {
+        _applyBehindSince = _raft.IsApplyBehind ? _applyBehindSince ?? _raft.Now : null;
         if (!_raft.IsHeartbeatDue)
         {
             return;
@@ -66,6 +71,12 @@ internal sealed class LeadershipPolicy(
         {
             // A follower that needs a snapshot cannot catch up with this node, and each attempt would hold up writes.
             TransferToBestFollower(mustKeepUp: true);
+        }
+        else if (_raft.Now - _applyBehindSince >= MaxApplyStall
+            && FindBestFollower() is { } best
+            && CanTakeOverWrites(best))
+        {
+            TransferTo(best);
         }
     }
 
@@ -154,18 +165,20 @@ internal sealed class LeadershipPolicy(
 
     private bool IsReadyToLead(Progress preferred) => IsEligible(preferred)
         && !(QuorumHeadroom.IsFull(preferred) && quota.Followers.GetQuorumBytes() >= quota.Followers.AmpleBytes)
-        && preferred.LastResponse is { HasActiveMajority: true, IsApplyBehind: false }
-        && _raft.IsKeepingUp(preferred);
+        && preferred.LastResponse is { HasActiveMajority: true }
+        && CanTakeOverWrites(preferred);
+
+    private bool CanTakeOverWrites(Progress follower) =>
+        _raft.IsKeepingUp(follower) && follower.LastResponse is not { IsApplyBehind: true };
+
+    private Progress? FindBestFollower() => _raft.Followers
+        .Where(follower => IsEligible(follower) && _failedShutdownTargets?.Contains(follower.Peer.Id) != true)
+        .MaxBy(follower =>
+            (quota.Followers.HasAmpleHeadroom(follower), CanTakeOverWrites(follower), follower.MatchIndex));
 
     private void TransferToBestFollower(bool mustKeepUp)
     {
-        var target = _raft.Followers
-            .Where(follower => IsEligible(follower) && _failedShutdownTargets?.Contains(follower.Peer.Id) != true)
-            .MaxBy(follower => (
-                follower.LastResponse is not { IsApplyBehind: true },
-                quota.Followers.HasAmpleHeadroom(follower),
-                follower.MatchIndex));
-        if (target is not null && (!mustKeepUp || _raft.IsKeepingUp(target)))
+        if (FindBestFollower() is { } target && (!mustKeepUp || _raft.IsKeepingUp(target)))
         {
             TransferTo(target);
         }

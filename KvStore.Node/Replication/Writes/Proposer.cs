@@ -44,7 +44,7 @@ internal sealed class Proposer(
     private long _previousLeaseEndMs; // In cluster time. It is kept after the lease has ended.
 
     /// <summary>Whether <see cref="ProposePending"/> has a command or a fragment to process.</summary>
-    public bool HasPending => scheduler.HasPending(CanRetryBlocked)
+    public bool HasPending => scheduler.HasPending(CanTakeWaiting, CanRetryBlocked)
         || _largeWrites.CanContinueRun
         || CanResumeAfterPreviousLease
         || (PostponedUntil is { } until && (clock.Elapsed >= until || !CanAcceptWrites));
@@ -53,14 +53,16 @@ internal sealed class Proposer(
     public TimeSpan? PostponedUntil =>
         _pacer.NextTimer is null || evictor.NextTimer < _pacer.NextTimer ? evictor.NextTimer : _pacer.NextTimer;
 
-    /// <summary>Whether this node leads, can commit, and is not stopping.</summary>
-    public bool CanAcceptWrites => raft.Role == Role.Leader && !raft.HasLostQuorum && _stopResult is null;
-
     private bool CanResumeAfterPreviousLease =>
         _awaitingPreviousLease.Count > 0 && (raft.PreviousLeaseExpiresAt is null || !CanAcceptWrites);
 
     /// <summary>Whether clients are blocked although this node can no longer accept the write they wait for.</summary>
     public bool HasStrandedClients => commands.Blocked.Count > 0 && !CanAcceptWrites;
+
+    private bool CanAcceptWrites => raft.Role == Role.Leader && !raft.HasLostQuorum && _stopResult is null;
+
+    // Rule 12: commands wait while too much is unapplied, unless this node has to turn them away.
+    private bool CanTakeWaiting => !raft.IsApplyBehind || !CanAcceptWrites;
 
     // Blocked clients keep waiting while the log is full, instead of being rejected because of other clients' writes.
     private bool CanRetryBlocked => commands.Blocked.HasReadyKeys && !IsLogFull;
@@ -101,7 +103,7 @@ internal sealed class Proposer(
             _largeWrites.ContinueRun(isAdmitted: CheckAdmission(run.Command, isLogFull: false) is null);
         }
 
-        while (scheduler.HasPending(CanRetryBlocked) && clock.Elapsed < deadline)
+        while (scheduler.HasPending(CanTakeWaiting, CanRetryBlocked) && clock.Elapsed < deadline)
         {
             ProposeBatch(deadline);
         }
@@ -156,7 +158,7 @@ internal sealed class Proposer(
         while (batchBytes < options.Limits.MaxMessageBytes && clock.Elapsed < deadline)
         {
             // A settings change is proposed on its own, so it cannot follow entries that are still being collected.
-            var command = scheduler.Dequeue(CanRetryBlocked, allowSettingsChange: !appender.HasBatch);
+            var command = scheduler.Dequeue(CanTakeWaiting, CanRetryBlocked, allowSettingsChange: !appender.HasBatch);
             if (command is null)
             {
                 break;

@@ -145,6 +145,34 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         }
     }
 
+    /// <summary>Returns the core's voters whose snapshots advance, if the rest is too small for W or S.</summary>
+    /// <remarks>
+    /// Whenever a flapping node helps to commit, the log can move on by more than is retained for a follower that is
+    /// receiving a snapshot (Rule 12). That follower then needs another one, and cannot replace the flapping node.
+    /// </remarks>
+    public List<Peer> GetAwaitedReceivers(List<Machine> outside)
+    {
+        if (world.Leader is not { Replica.Raft: { } raft } leader)
+        {
+            return [];
+        }
+
+        var followers = raft.Peers.Where(peer => !outside.Exists(machine => machine.Name == peer.Id)).ToList();
+        var writeQuorum = Math.Max(raft.Settings?.WriteQuorum ?? 0, raft.LatestSettings!.WriteQuorum);
+        var shortHalves = Array.FindAll(new ExpectedConfig(raft.Members).Halves, half =>
+        {
+            var readyCount = followers.Count(peer => peer.SnapshotIndex == 0 && half.Contains(peer.Id));
+
+            // A leader outside the core is excused only if one of the ready nodes would have to wait in its place.
+            var (followerCount, copyCount) = outside.Contains(leader)
+                ? (readyCount - 1, readyCount)
+                : (readyCount, readyCount + (half.Contains(leader.Name) ? 1 : 0));
+            return followerCount < writeQuorum || copyCount <= ExpectedConfig.GetTolerance(half.Length);
+        });
+        return _snapshots.GetReceivers(leader)
+            .FindAll(peer => followers.Contains(peer) && Array.Exists(shortHalves, half => half.Contains(peer.Id)));
+    }
+
     /// <summary>Requires the core to finish any change in progress, and to remove the other nodes.</summary>
     /// <param name="outside">The members that are not in the core. They crash.</param>
     public void RemoveAsLost(List<Machine> outside)
@@ -312,32 +340,6 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             && message.Term >= receiver.Replica?.Raft.Term;
         var isLinkUp = IsLinkUp(sender.Name, receiver.Name) && IsLinkUp(receiver.Name, sender.Name);
         return isFromFormerLeader || !sender.IsRunning || sender.IsPaused || !isLinkUp;
-    }
-
-    // Returns the voters of the core whose snapshots advance, if the rest of the core is too small for W or S.
-    // Whenever a flapping node helps to commit, the log can move on by more than is retained for a follower that is
-    // receiving a snapshot (Rule 12). That follower then needs another one, and cannot replace the flapping node.
-    private List<Peer> GetAwaitedReceivers(List<Machine> outside)
-    {
-        if (world.Leader is not { Replica.Raft: { } raft } leader)
-        {
-            return [];
-        }
-
-        var followers = raft.Peers.Where(peer => !outside.Exists(machine => machine.Name == peer.Id)).ToList();
-        var writeQuorum = Math.Max(raft.Settings?.WriteQuorum ?? 0, raft.LatestSettings!.WriteQuorum);
-        var shortHalves = Array.FindAll(new ExpectedConfig(raft.Members).Halves, half =>
-        {
-            var readyCount = followers.Count(peer => peer.SnapshotIndex == 0 && half.Contains(peer.Id));
-
-            // A leader outside the core is excused only if one of the ready nodes would have to wait in its place.
-            var (followerCount, copyCount) = outside.Contains(leader)
-                ? (readyCount - 1, readyCount)
-                : (readyCount, readyCount + (half.Contains(leader.Name) ? 1 : 0));
-            return followerCount < writeQuorum || copyCount <= ExpectedConfig.GetTolerance(half.Length);
-        });
-        return _snapshots.GetReceivers(leader)
-            .FindAll(peer => followers.Contains(peer) && Array.Exists(shortHalves, half => half.Contains(peer.Id)));
     }
 
     // Each snapshot that is installed changes the last index.

@@ -114,31 +114,20 @@ public sealed class CatchUpTests
         Assert.Single(_snapshotIds);
     }
 
+    // W is 2, so a core can write if three of its nodes have the data.
     [Theory]
-    [InlineData("leader")]
-    [InlineData(Follower)]
-    public void The_log_of_a_node_stops_growing_while_it_has_too_much_to_apply(string name)
+    [InlineData("leader follower5", false)]
+    [InlineData("leader follower4 follower5", true)]
+    public void The_liveness_check_excuses_a_snapshot_only_if_any_leader_would_need_it(string outside, bool isExcused)
     {
-        var cluster = new Scenario(
-            limits: new RaftLimits(),
-            configure: options => options with { IdleCacheRetention = TimeSpan.FromHours(1) });
-        var machine = cluster.World.GetMachine(name);
-        var state = machine.Store!.State;
-        state.Visible.Read("key"u8); // A follower without readers would apply the small batch below on its loop.
-        string[] keys = ["key", "b", "c", "d"];
-        Array.ForEach(keys, key => cluster.Write("leader", key: key));
-        cluster.Wait(1);
+        var cluster = CreateCluster(keyCount: 40, Limits);
+        cluster.RestartWithEmptyDisk(Follower);
+        cluster.WaitUntil(() => cluster.GetRaft("leader").FindPeer(Follower)!.SnapshotIndex > 0);
+        var phase = new LivenessPhase(cluster.World, new FaultInjector(cluster.World));
 
-        // So many rows are ingested as a file, which a worker writes.
-        machine.WorkerTime = TimeSpan.FromSeconds(20);
-        cluster.Submit("leader", new SimulatedCommand(Id: 1_000, [.. keys.Select(key => (key, KeyOperation.Put))]));
-        cluster.WaitUntil(() => state.ApplyingIndex > state.AppliedIndex);
-        machine.WorkerTime = null;
-        var lastIndex = cluster.LastIndexOf("leader") + 600;
-        cluster.Update("leader", KeyOperation.Put, count: 600);
+        var awaited = phase.GetAwaitedReceivers([.. outside.Split(' ').Select(cluster.World.GetMachine)]);
 
-        Assert.InRange(cluster.LastIndexOf(name) - state.ApplyingIndex, 320, 330);
-        cluster.WaitUntil(() => state.AppliedIndex == lastIndex);
+        Assert.Equal(isExcused, awaited.Count > 0);
     }
 
     private static int CountEntries(RaftStatus node) => (int)(node.LastIndex - node.FirstIndex + 1);

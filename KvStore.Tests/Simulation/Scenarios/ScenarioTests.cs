@@ -273,6 +273,30 @@ public sealed class ScenarioTests
         Assert.False(cluster.GetRaft("leader").IsTransferringLeadership);
     }
 
+    // The successor may well reach the majority that the leader has lost.
+    [Fact]
+    public void A_leader_without_a_quorum_releases_blocked_clients_once_its_successor_has_campaigned()
+    {
+        var cluster = new Scenario();
+        var leader = cluster.World.Leader!;
+        var raft = leader.Replica!.Raft;
+        new SimulatedQueueClient(cluster.World, 1).Pop(leader, ["queue"]);
+        cluster.Write("leader");
+        cluster.Partition("leader follower1");
+        cluster.Wait(0.5);
+        cluster.World.Network.Filter = (_, _, message) => message is not TimeoutNow;
+        leader.Post(replica => replica.RaftNode.TransferLeadership("follower1", TimeSpan.FromSeconds(1)));
+        cluster.WaitUntil(() => raft.IsSuccessorCampaigning);
+        var lastIndex = raft.LastIndex;
+
+        cluster.Write("leader", count: 9);
+
+        Assert.True(raft is { HasLostQuorum: true, IsSuccessorCampaigning: true });
+        Assert.Equal(lastIndex, raft.LastIndex);
+        cluster.Wait(0.2);
+        Assert.Equal(0, leader.Replica.Commands.Blocked.Count);
+    }
+
     [Fact]
     public void Writes_that_have_waited_for_a_failed_transfer_do_not_wait_for_a_heartbeat_too()
     {

@@ -166,15 +166,20 @@ internal sealed class LeadershipPolicy(
     private bool IsReadyToLead(Progress preferred) => IsEligible(preferred)
         && !(QuorumHeadroom.IsFull(preferred) && quota.Followers.GetQuorumBytes() >= quota.Followers.AmpleBytes)
         && preferred.LastResponse is { HasActiveMajority: true }
-        && CanTakeOverWrites(preferred);
+        && IsUpToDate(preferred);
 
-    private bool CanTakeOverWrites(Progress follower) =>
+    private bool CanTakeOverWrites(Progress follower) => IsUpToDate(follower) && !QuorumHeadroom.IsFull(follower);
+
+    private bool IsUpToDate(Progress follower) =>
         _raft.IsKeepingUp(follower) && follower.LastResponse is not { IsApplyBehind: true };
 
     private Progress? FindBestFollower() => _raft.Followers
         .Where(follower => IsEligible(follower) && _failedShutdownTargets?.Contains(follower.Peer.Id) != true)
-        .MaxBy(follower =>
-            (quota.Followers.HasAmpleHeadroom(follower), CanTakeOverWrites(follower), follower.MatchIndex));
+        .MaxBy(follower => (
+            CanTakeOverWrites(follower),
+            quota.Followers.HasAmpleHeadroom(follower),
+            IsUpToDate(follower),
+            follower.MatchIndex));
 
     private void TransferToBestFollower(bool mustKeepUp)
     {

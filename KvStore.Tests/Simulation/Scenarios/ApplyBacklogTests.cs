@@ -117,6 +117,24 @@ public sealed class ApplyBacklogTests
         Assert.Equal(term, _cluster.GetRaft("leader").Term);
     }
 
+    [Theory]
+    [InlineData(0, "leader")]
+    [InlineData(500_000, "follower2")]
+    public void A_leader_that_cannot_apply_needs_a_successor_that_keeps_up_and_has_some_room(
+        int spareBytes, string expected)
+    {
+        _cluster.World.Leader!.Disk.Volume = new SimulatedVolume(1 << 30); // Ample headroom is then 4 MiB.
+        StallApplying("leader", seconds: 40);
+        _cluster.World.Network.Filter =
+            (_, to, message) => to != Follower || message is not AppendEntries { Count: > 0 };
+        _cluster.Update("leader", KeyOperation.Put, count: MaxBacklog + 20);
+        _cluster.World.Machines[2..].ForEach(machine => machine.Disk.Volume = SimulatedVolume.Large.Fill(spareBytes));
+
+        _cluster.Wait(12);
+
+        Assert.Equal(expected, _cluster.Leader);
+    }
+
     // Reads that meet an expiry wait for an exclusive command.
     [Fact]
     public void An_exclusive_command_that_has_started_does_not_wait_for_the_backlog()

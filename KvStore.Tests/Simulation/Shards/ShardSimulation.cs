@@ -14,6 +14,9 @@ internal sealed class ShardSimulation(List<World> shards)
     // A cluster time can be off by several seconds here, and would take minutes to be corrected.
     private const int MaxClockSkewMs = 20_000;
 
+    // Further pages earn no time, so that a snapshot without an end times out.
+    private const int MaxPages = 2_000;
+
     private static readonly TimeSpan AttachInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
     private static readonly TimeSpan LivenessWorkloadDuration = TimeSpan.FromSeconds(15);
@@ -22,6 +25,10 @@ internal sealed class ShardSimulation(List<World> shards)
     private readonly World _world = shards[0];
     private readonly Dictionary<Machine, Process> _processes = [];
     private readonly List<Task> _running = [];
+
+    // A page can be as small as one row here, and each waits for the target's simulated lag. This is the most that one
+    // copy can have waited during WaitForMoves. It is no sum, so a copy that keeps starting over still times out.
+    private long _copyLagMs;
 
     /// <inheritdoc cref="Simulation.Run"/>
     public static SimulationResult Run(SimulationPlan plan, InjectedBug bug, bool isTracing)
@@ -135,12 +142,14 @@ internal sealed class ShardSimulation(List<World> shards)
     // A move can need the repairs of an operator, and keeps the logs from settling.
     private void WaitForMoves(string premise, Func<string?> findUnfinished)
     {
-        var deadline = _world.Time.Now + MoveTimeout;
+        var startedAt = _world.Time.Now;
+        _copyLagMs = 0;
         while (findUnfinished() is { } unfinished)
         {
-            if (_world.Time.Now > deadline)
+            var timeout = MoveTimeout + TimeSpan.FromMilliseconds(_copyLagMs);
+            if (_world.Time.Now > startedAt + timeout)
             {
-                _world.Oracle.Fail($"{premise}, after {MoveTimeout.TotalSeconds} s {unfinished}.");
+                _world.Oracle.Fail($"{premise}, after {timeout.TotalSeconds:F0} s {unfinished}.");
             }
 
             shards.ForEach(Simulation.RepairByHand);
@@ -185,7 +194,7 @@ internal sealed class ShardSimulation(List<World> shards)
     {
         var tasks = new SimulatedTasks(shard.Time, () => machine.Replica == replica);
         var context = new MoveContext(
-            shard.Shard, replica, shard.Options.Limits, SendAsync, (_, _) => { }, tasks, shard.Random, machine)
+            shard.Shard, replica, shard.Options.Limits, Send, (_, _) => { }, tasks, shard.Random, machine)
         {
             MaxClockSkewMs = MaxClockSkewMs,
             HasBackedUp = index => shard.Backups?.GetAgent(machine.Name).HasBackedUp(index) != false,
@@ -193,6 +202,13 @@ internal sealed class ShardSimulation(List<World> shards)
         var process = new Process(replica, new SlotMover(context), context.Throttle, tasks);
         tasks.Schedule(TimeSpan.Zero, () => _running.Add(process.Mover.RunAsync(CancellationToken.None)));
         return process;
+
+        Task<ShardResponse> Send(ShardRequest request, CancellationToken cancellationToken)
+        {
+            var lagMs = replica.Raft.Settings?.MaxDelayMs ?? 0L;
+            _copyLagMs = Math.Max(_copyLagMs, Math.Min(request.Page, MaxPages) * lagMs);
+            return SendAsync(request);
+        }
     }
 
     // A deposed leader can still get the request.
@@ -226,7 +242,7 @@ internal sealed class ShardSimulation(List<World> shards)
         }
     }
 
-    private Task<ShardResponse> SendAsync(ShardRequest request, CancellationToken cancellationToken)
+    private Task<ShardResponse> SendAsync(ShardRequest request)
     {
         var completion = new TaskCompletionSource<ShardResponse>();
         var receiver = shards.Single(shard => shard.Shard == request.Receiver);

@@ -25,6 +25,12 @@ public sealed class ShardSimulationTests
         Assert.Equal($"{results[0].Counts}", $"{Simulation.Run(SimulationPlan.CreateSharded(1)).Counts}");
     }
 
+    // A target with up to 1 s of lag copies over 800 pages, and does so twice because of a flush.
+    [Fact]
+    [Trait(Speed.Trait, Speed.Slow)]
+    public void A_long_copy_to_a_lagging_shard_ends() =>
+        Assert.Null(Simulation.Run(SimulationPlan.CreateSharded(99_951_538)).Failure);
+
     [Theory]
     [Trait(Speed.Trait, Speed.Medium)]
     [MemberData(nameof(Bugs))]

@@ -21,6 +21,11 @@ internal sealed class LeadershipPolicy(
 
     private readonly RaftStatus _raft = raftNode.Status;
     private readonly FailbackBackoff _backoff = new();
+
+    // Those since another node last led, the most recent one last. They outlast a term, because a target that reaches
+    // too few voters deposes this node, which can then be elected again.
+    private readonly List<string> _triedTargets = [];
+
     private (Progress Follower, TimeSpan Since)? _readyToLead; // The preferred leader, while it could take over.
     private List<string>? _failedShutdownTargets; // Null unless this leader is shutting down.
     private (TimeSpan At, long LastIndex)? _lateCommits; // Null unless this leader has just found its commits late.
@@ -67,7 +72,9 @@ internal sealed class LeadershipPolicy(
         {
             TransferToBestFollower(mustKeepUp: false);
         }
-        else if (_raft.IsDamaged || _raft.IsLeaving || quota.ShouldTransferLeadership)
+        else if (_raft.IsDamaged
+            || _raft.IsLeaving
+            || (quota.ShouldTransferLeadership && FindBestFollower() is { } next && RelievesFullLeader(next)))
         {
             // A follower that needs a snapshot cannot catch up with this node, and each attempt would hold up writes.
             TransferToBestFollower(mustKeepUp: true);
@@ -90,7 +97,7 @@ internal sealed class LeadershipPolicy(
         }
     }
 
-    /// <summary>Follows the elections and the failed transfers, on every node, for the failback delay.</summary>
+    /// <summary>Follows the elections and transfers, on every node, for the failback delay and next target.</summary>
     public void OnEvent(RaftEvent raftEvent)
     {
         switch (raftEvent)
@@ -106,8 +113,13 @@ internal sealed class LeadershipPolicy(
                 _backoff.OnLeaderElected();
                 break;
             case RaftEvent.LeaderDiscovered discovered:
+                _triedTargets.Clear();
                 OnLeadershipClaimed(discovered.LeaderId);
                 _backoff.OnLeaderElected();
+                break;
+            case RaftEvent.LeadershipTransferStarted started:
+                _triedTargets.Remove(started.PeerId);
+                _triedTargets.Add(started.PeerId);
                 break;
             case RaftEvent.LeadershipTransferFailed failed:
                 if (failed.PeerId == _raft.LatestSettings?.PreferredLeader)
@@ -170,6 +182,9 @@ internal sealed class LeadershipPolicy(
 
     private bool CanTakeOverWrites(Progress follower) => IsUpToDate(follower) && !QuorumHeadroom.IsFull(follower);
 
+    private bool RelievesFullLeader(Progress follower) =>
+        CanTakeOverWrites(follower) || quota.Followers.HasAmpleHeadroom(follower);
+
     private bool IsUpToDate(Progress follower) =>
         _raft.IsKeepingUp(follower) && follower.LastResponse is not { IsApplyBehind: true };
 
@@ -177,8 +192,10 @@ internal sealed class LeadershipPolicy(
         .Where(follower => IsEligible(follower) && _failedShutdownTargets?.Contains(follower.Peer.Id) != true)
         .MaxBy(follower => (
             CanTakeOverWrites(follower),
+            _raft.IsKeepingUp(follower),
             quota.Followers.HasAmpleHeadroom(follower),
             IsUpToDate(follower),
+            -_triedTargets.IndexOf(follower.Peer.Id),
             follower.MatchIndex));
 
     private void TransferToBestFollower(bool mustKeepUp)

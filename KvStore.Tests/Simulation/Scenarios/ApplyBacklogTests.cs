@@ -105,6 +105,63 @@ public sealed class ApplyBacklogTests
         Assert.Equal("leader", _cluster.Leader);
     }
 
+    // The successor's campaign only deposes the leader, which wins the next election.
+    [Fact]
+    public void A_leader_that_cannot_apply_is_replaced_although_its_successor_reaches_no_other_node()
+    {
+        StallApplying("leader", seconds: 60);
+        _cluster.World.Network.Filter = (from, to, _) => from == "leader" || to == "leader"
+            || (from != Follower && to != Follower);
+        _cluster.Update("leader", KeyOperation.Put, count: MaxBacklog + 20);
+
+        _cluster.Wait(20);
+
+        Assert.NotEqual("leader", _cluster.Leader);
+        _cluster.AssertWritesResume();
+    }
+
+    [Fact]
+    public void A_leader_that_cannot_apply_is_replaced_although_its_successor_never_campaigns()
+    {
+        StallApplying("leader", seconds: 60);
+        _cluster.World.Network.Filter = (_, to, message) => to != Follower || message is not TimeoutNow;
+        _cluster.Update("leader", KeyOperation.Put, count: MaxBacklog + 20);
+
+        _cluster.Wait(15);
+
+        Assert.NotEqual("leader", _cluster.Leader);
+    }
+
+    [Fact]
+    public void A_full_follower_is_a_better_successor_than_one_that_cannot_catch_up()
+    {
+        StallApplying(Follower, seconds: 60);
+        _cluster.Update("leader", KeyOperation.Put, count: MaxBacklog + 100);
+        _cluster.World.Machines[2..].ForEach(machine => machine.Disk.Volume = SimulatedVolume.Large.Fill(0));
+        _cluster.Wait(3);
+
+        _cluster.World.Leader!.Post(leader => leader.Policies.Leadership.AreClientsStalled = true);
+        _cluster.Wait(5);
+
+        Assert.DoesNotContain(_cluster.Leader, (string[])["leader", Follower]);
+    }
+
+    [Fact]
+    public void A_full_leader_does_not_turn_to_a_full_follower_while_those_with_room_lack_entries()
+    {
+        var term = _cluster.GetRaft("leader").Term;
+        _cluster.World.Network.Filter =
+            (_, to, message) => to == Follower || message is not AppendEntries { Count: > 0 };
+        _cluster.Write("leader");
+        _cluster.World.GetMachine(Follower).Disk.Volume = SimulatedVolume.Large.Fill(0);
+        _cluster.Wait(3);
+
+        _cluster.World.Leader!.Disk.Volume = SimulatedVolume.Large.Fill(0);
+        _cluster.Wait(5);
+
+        Assert.Equal(term, _cluster.GetRaft("leader").Term);
+    }
+
     [Fact]
     public void A_leader_stays_if_no_node_can_apply()
     {

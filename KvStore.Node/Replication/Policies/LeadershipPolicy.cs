@@ -2,7 +2,7 @@ namespace KvStore.Node.Replication;
 
 /// <summary>
 /// Decides when the leader transfers leadership, and to whom (Rule 13): to the preferred leader when that node is
-/// ready, and to the most up-to-date follower when this node is shutting down, its disk is slow or full, its store is
+/// ready, and to the most suitable follower when this node is shutting down, its disk is slow or full, its store is
 /// damaged, it cannot serve its clients or commit or apply their writes in time, or it is being removed.
 /// </summary>
 internal sealed class LeadershipPolicy(

@@ -162,6 +162,29 @@ public sealed class ApplyBacklogTests
         Assert.Equal(term, _cluster.GetRaft("leader").Term);
     }
 
+    [Theory]
+    [InlineData(1 << 20, "leader")]
+    [InlineData(1 << 30, Follower)]
+    public void A_full_leader_turns_to_a_follower_with_a_backlog_only_if_it_has_ample_room(
+        int capacityBytes, string expected)
+    {
+        var volume = new SimulatedVolume(1 << 30); // Ample headroom is then 4 MiB.
+        _cluster.World.Machines.ForEach(machine => machine.Disk.Volume = volume);
+        _cluster.World.GetMachine(Follower).Disk.Volume = new SimulatedVolume(capacityBytes);
+        StallApplying(Follower, seconds: 60);
+
+        // The only other follower with all entries is unfit to lead.
+        _cluster.World.GetMachine("follower2").Post(node => node.Policies.Leadership.AreClientsStalled = true);
+        _cluster.World.Network.Filter =
+            (_, to, message) => to is Follower or "follower2" || message is not AppendEntries { Count: > 0 };
+        WriteUntilFollowerIsBehind();
+
+        _cluster.World.Leader!.Disk.Volume = volume with { ForeignBytes = volume.CapacityBytes };
+        _cluster.Wait(2);
+
+        Assert.Equal(expected, _cluster.Leader);
+    }
+
     [Fact]
     public void A_leader_stays_if_no_node_can_apply()
     {

@@ -8,8 +8,8 @@ namespace KvStore.SystemTests.Lua;
 /// <para>
 /// The rules avoid what Lua leaves unspecified: the order of <c>pairs</c>, the length of an array with holes,
 /// addresses, and a table variable that changes while it is being indexed. They also avoid a constant -0, which Lua 5.1
-/// confuses with 0, and nil as a key, whose error has no line here. Loops and functions use up fuel, and strings are
-/// truncated, so every program ends soon.
+/// confuses with 0, nil as a key, whose error has no line here, and an expression whose last line has no instruction of
+/// its own. Loops and functions use up fuel, and strings are truncated, so every program ends soon.
 /// </para>
 /// </remarks>
 internal static class LuaGrammar
@@ -226,6 +226,7 @@ internal static class LuaGrammar
             (@n $operator $N)
             ($N $operator @n)
             (id($N) $operator $N)
+            ($N $operator⏎id($N))
             ($number $operator $number)
             (@n $operator $N $operator @n)
             (-id($N))
@@ -237,6 +238,7 @@ internal static class LuaGrammar
             select('#', $list)
             math.$unary($N)
             math.$binary($N, $N)
+            math⏎.$binary($N,⏎$n)
             math.random(100)
             bit.$bits($N, $N)
             """,
@@ -254,6 +256,7 @@ internal static class LuaGrammar
             $string
             ($S .. $S):sub(1, 60)
             ($S .. $N .. $S):sub(1, 60)
+            ($S ..⏎$N⏎.. $S)⏎:sub(1, 60)
             (@o .. $O and 'c')
             tostring($n)
             type($x)
@@ -336,6 +339,7 @@ internal static class LuaGrammar
             @o($list)
             @o:m($list)
             id($F)($n, $s)
+            id(⏎id($F))($n,⏎$s)
             select($integer, $list)
             unpack($a, $integer, $integer)
             string.find($S, $pattern, $integer)

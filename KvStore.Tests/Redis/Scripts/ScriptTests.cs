@@ -218,6 +218,22 @@ public class ScriptTests : ScriptConformance
         Eval($"local call = redis.call\nlocal function run()\n{statement} end\nrun()"),
         StringComparison.Ordinal);
 
+    // The lines are those of Redis 8.8.
+    [Theory]
+    [InlineData("return ('a')\n:upper()\n:missing(\n1)", 3)]
+    [InlineData("redis\n.call(\n'missing')", 2)]
+    [InlineData("type(function()\nend)(\n1)", 2)]
+    [InlineData("local t = {} local function run() return t\n.missing(\n1) end\nrun()", 2)]
+    [InlineData("local x return 'a' ..\nx ..\n'b'", 3)]
+    [InlineData("local t = {} return 1 +\nt.missing", 2)]
+    [InlineData("return {} % tonumber(\n'1'\n)", 3)]
+    [InlineData("local t = {} return -t\n.missing", 2)]
+    [InlineData("local t = {} return #t\n.missing", 2)]
+    [InlineData("local t return t.a +\ntonumber('1')", 1)]
+    [InlineData("for _ in 1 do\ntype(1)\nend", 1)]
+    public void An_error_in_a_statement_of_several_lines_has_the_same_line_as_in_Redis(string script, int line) =>
+        Assert.EndsWith($", on @user_script:{line}.", Eval(script), StringComparison.Ordinal);
+
     [Fact]
     public void Only_the_owner_can_release_or_extend_a_lock()
     {

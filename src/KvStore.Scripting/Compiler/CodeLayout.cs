@@ -18,9 +18,10 @@ internal sealed class CodeLayout
     private const int MaxShortJump = Instruction.MaxArgSBx / 2;
 
     private readonly Prototype _function;
+    private readonly int[] _sourceLines; // By original position (pc).
     private readonly List<Instruction> _code = [];
     private readonly List<int> _lines = [];
-    private readonly int[] _newPcs; // By original position (pc), including the end of the code.
+    private readonly int[] _newPcs; // By original position, including the end of the code.
     private readonly List<(int NewPc, int Target)> _jumps = [];
     private readonly Dictionary<int, LongJumps> _longJumpsByTarget = [];
     private int _nextTrampolinePc = TrampolineInterval;
@@ -30,6 +31,7 @@ internal sealed class CodeLayout
     public CodeLayout(Prototype function, Func<Instruction, int> getMaxSize)
     {
         _function = function;
+        _sourceLines = LineNumbers.Translate(function);
         _newPcs = new int[function.Code.Length + 1];
 
         // The positions start as upper bounds, from which the jumps that may become long are known in advance.
@@ -99,7 +101,7 @@ internal sealed class CodeLayout
     private void Append(Instruction instruction)
     {
         _code.Add(instruction);
-        _lines.Add(_function.LineInfo[_pc]);
+        _lines.Add(_sourceLines[_pc]);
     }
 
     private void AddTrampolines()

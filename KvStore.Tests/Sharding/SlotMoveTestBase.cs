@@ -9,8 +9,8 @@ public abstract class SlotMoveTestBase : IAsyncLifetime
 {
     protected SlotMoveTestBase()
     {
-        Source = new("shard1", configure: services => services.AddSingleton(new MoveThrottle(ThrottleTime)));
-        Target = new("shard2", configure: InterceptResponses);
+        Source = new("shard1", configure: ConfigureSource);
+        Target = new("shard2", configure: ConfigureTarget);
     }
 
     protected TestShard Source { get; }
@@ -70,13 +70,19 @@ public abstract class SlotMoveTestBase : IAsyncLifetime
         (await adding).AssertSuccess();
     }
 
-    private void InterceptResponses(IServiceCollection services)
+    private protected static void ChangeContext(IServiceCollection services, Func<MoveContext, MoveContext> change)
     {
-        var create = services.Single(service => service.ServiceType == typeof(MoveContext)).ImplementationFactory!;
-        services.AddSingleton(provider =>
-        {
-            var context = (MoveContext)create(provider);
+        var create = services.Last(service => service.ServiceType == typeof(MoveContext)).ImplementationFactory!;
+        services.AddSingleton(provider => change((MoveContext)create(provider)));
+    }
 
+    protected virtual void ConfigureSource(IServiceCollection services) =>
+        services.AddSingleton(new MoveThrottle(ThrottleTime));
+
+    protected virtual void ConfigureTarget(IServiceCollection services)
+    {
+        ChangeContext(services, context =>
+        {
             // The time for which a response is held looks like clock skew.
             return context with { Send = SendAsync, MaxClockSkewMs = (long)Eventually.Deadline.TotalMilliseconds };
 

@@ -95,8 +95,13 @@ internal static class ScriptCache
     }
 
     /// <summary>Caches a script of another shard, whose clients are about to come here.</summary>
-    public static void Import(Transaction txn, MovedScript script) =>
-        Add(txn, script.Sha1, script.Source.Memory, isReadOnly: false, script.IsEvictable);
+    /// <remarks>A loaded script that does not fit becomes evictable, because it must not hold the slots up.</remarks>
+    public static void Import(Transaction txn, MovedScript script)
+    {
+        var loadedBytes = ReadCounter(OpenRows(txn), LoadedBytesKey) + Math.Max(script.Source.Length, MinLoadedBytes);
+        var isEvictable = script.IsEvictable || loadedBytes > MaxLoadedBytes;
+        Add(txn, script.Sha1, script.Source.Memory, isReadOnly: false, isEvictable);
+    }
 
     public static void Clear(Transaction txn)
     {
@@ -116,7 +121,7 @@ internal static class ScriptCache
             let fields = Array.ConvertAll(Encoding.ASCII.GetString(row.Value.Span).Split(' '), ParseField)
             orderby Math.Max(fields[1], GetLastUse(row.Key.Span[1..]))
             select (row.Key, ChargedBytes: fields[0]);
-        var excessBytes = AddToCounter(rows, EvictableBytesKey, 0) - (LocalScriptCache.MaxTotalBytes / 4 * 3);
+        var excessBytes = ReadCounter(rows, EvictableBytesKey) - (LocalScriptCache.MaxTotalBytes / 4 * 3);
         var freedBytes = 0L;
         foreach (var (key, chargedBytes) in candidates.ToList().TakeWhile(_ => freedBytes < excessBytes))
         {
@@ -130,9 +135,12 @@ internal static class ScriptCache
         static long ParseField(string text) => long.Parse(text, CultureInfo.InvariantCulture);
     }
 
+    private static long ReadCounter(OrderedRows rows, byte[] key) =>
+        rows.Find(key) is { } row ? Arguments.ParseInteger(row.Value.Span) : 0;
+
     private static long AddToCounter(OrderedRows rows, byte[] key, long bytes)
     {
-        var total = bytes + (rows.Find(key) is { } row ? Arguments.ParseInteger(row.Value.Span) : 0);
+        var total = bytes + ReadCounter(rows, key);
         rows.Put(key, Encoding.ASCII.GetBytes($"{total}"));
         return total;
     }

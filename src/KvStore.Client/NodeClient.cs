@@ -14,6 +14,9 @@ namespace KvStore.Client;
 /// <param name="http">Sends the requests; see <see cref="CreateHandler"/>. The caller disposes it.</param>
 public sealed class NodeClient(HttpMessageInvoker http)
 {
+    private const int DownloadPieceBytes = 16 << 10;
+    private const int MaxPreallocatedBytes = 128 << 20;
+
     // Well above the leader's own limits: the write timeout for the configuration entry, plus 15 s for the transfer.
     private static readonly TimeSpan TransferTimeout = TimeSpan.FromMinutes(1);
 
@@ -293,10 +296,39 @@ public sealed class NodeClient(HttpMessageInvoker http)
         SendAsync<T>(request, timeout, ClientJson.ReadAsync<T>, cancellationToken);
 
     // Disposes the request. The function that reads a successful response returns null if that is not a node's.
-    internal async Task<T> SendAsync<T>(
+    internal Task<T> SendAsync<T>(
         HttpRequestMessage request,
         TimeSpan timeout,
         Func<HttpResponseMessage, CancellationToken, Task<T?>> read,
+        CancellationToken cancellationToken) =>
+        SendCoreAsync(request, timeout, (response, deadline) => read(response, deadline.Token), cancellationToken);
+
+    // The timeout starts again with each piece of the body, so a transfer that makes progress never fails for it.
+    internal Task<ArraySegment<byte>> DownloadAsync(
+        HttpRequestMessage request, TimeSpan idleTimeout, CancellationToken cancellationToken)
+    {
+        return SendCoreAsync(request, idleTimeout, ReadAsync, cancellationToken);
+
+        async Task<ArraySegment<byte>> ReadAsync(HttpResponseMessage response, CancellationTokenSource deadline)
+        {
+            await using var body = await response.Content.ReadAsStreamAsync(deadline.Token);
+            var capacity = Math.Min(response.Content.Headers.ContentLength ?? 0, MaxPreallocatedBytes);
+            using var received = new MemoryStream((int)capacity);
+            var piece = new byte[DownloadPieceBytes];
+            while (await body.ReadAsync(piece, deadline.Token) is > 0 and var count)
+            {
+                received.Write(piece, 0, count);
+                deadline.CancelAfter(idleTimeout);
+            }
+
+            return new ArraySegment<byte>(received.GetBuffer(), 0, (int)received.Length);
+        }
+    }
+
+    private async Task<T> SendCoreAsync<T>(
+        HttpRequestMessage request,
+        TimeSpan timeout,
+        Func<HttpResponseMessage, CancellationTokenSource, Task<T?>> read,
         CancellationToken cancellationToken)
     {
         using var owned = request;
@@ -316,7 +348,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
                     : await NodeException.ReadAsync(response, deadline.Token);
             }
 
-            return await read(response, deadline.Token)
+            return await read(response, deadline)
                 ?? throw new NodeException($"{node} is not a KvStore node of a supported release.");
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)

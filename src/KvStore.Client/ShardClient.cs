@@ -47,15 +47,12 @@ public sealed class ShardClient(NodeClient nodes)
     }
 
     /// <summary>Sends one shard's encoded request to the leader of another, and returns the encoded response.</summary>
-    public Task<byte[]> SendAsync(Uri leader, byte[] message, CancellationToken cancellationToken)
+    /// <remarks>The response can take any time, unless it pauses for the operation timeout.</remarks>
+    public Task<ArraySegment<byte>> SendAsync(Uri leader, byte[] message, CancellationToken cancellationToken)
     {
         var request = nodes.Post(leader, "/admin/shard/requests");
         request.Content = new ByteArrayContent(message);
-        return nodes.SendAsync<byte[]>(
-            request,
-            nodes.OperationTimeout,
-            static async (response, token) => await response.Content.ReadAsByteArrayAsync(token),
-            cancellationToken);
+        return nodes.DownloadAsync(request, nodes.OperationTimeout, cancellationToken);
     }
 
     /// <summary>Starts a move in a new trace. It then goes on by itself.</summary>

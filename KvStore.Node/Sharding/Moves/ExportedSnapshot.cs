@@ -23,8 +23,11 @@ internal sealed class ExportedSnapshot(MoveContext context)
     /// <summary>The size of the pages so far.</summary>
     public long SentBytes { get; private set; }
 
-    /// <summary>Whether the target has stopped pulling.</summary>
+    /// <summary>Whether the target has stopped pulling, and does not report that it is at work.</summary>
     public bool IsAbandoned => IsOpen && context.Time.GetElapsedTime(_usedAt) > IdleTimeout;
+
+    /// <summary>Notes that the target is at work. On a slow link, one page can outlast the idle timeout.</summary>
+    public void KeepAlive() => _usedAt = context.Time.GetTimestamp();
 
     /// <summary>Replaces the snapshot with a new one, and returns its ID.</summary>
     /// <param name="shardBytes">The size of all keys of the shard.</param>

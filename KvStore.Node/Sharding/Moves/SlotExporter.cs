@@ -69,6 +69,11 @@ internal sealed class SlotExporter(MoveContext context)
         var request = new ShardRequest { Type = Kind.Offer, DatabaseBytes = { bytes } };
         var response = await context.SendAsync(move.Target, map, request, cancellationToken);
         context.Problem = response is { Reason: not "", Status: not Outcome.NoRoom } ? response.Reason : null;
+        if (response is { Status: Outcome.Ok, Reason: "" })
+        {
+            Snapshot.KeepAlive();
+        }
+
         switch (response.Status, move.Phase)
         {
             case (Outcome.Owned, MovePhase.HandedOver):
@@ -122,24 +127,41 @@ internal sealed class SlotExporter(MoveContext context)
 
         Snapshot.KeepLogAfter(pulled.SourceIndex);
         var changes = await ReadChangesAsync(pulled);
-        var isCatchingUp = changes.Backlog > 0 && !request.IsFallingBehind;
-        if (isCatchingUp || (pulled.Phase, move.Phase) is not (MovePhase.TakingOver, MovePhase.Exporting))
+        return (pulled.Phase, move.Phase) is (MovePhase.TakingOver, MovePhase.Exporting)
+            ? await TryHandOverAsync(move, pulled, request, changes)
+            : changes;
+    }
+
+    // No shard serves the slots until the rest has arrived, so that must be small, and must not need another snapshot.
+    private async Task<ShardResponse> TryHandOverAsync(
+        SlotMove move, SlotMove pulled, ShardRequest request, ShardResponse changes)
+    {
+        var maxBytes = request.MaxHandoverBytes > 0 ? request.MaxHandoverBytes : long.MaxValue;
+        long restBytes = changes.CalculateSize();
+        if (changes.Backlog > 0 && !request.IsFallingBehind && restBytes <= maxBytes)
         {
             return changes;
         }
 
-        // If the backlog makes the copy start over, the slots should be served meanwhile.
+        // This entry commits after the writes in flight, which count too. It also keeps an earlier pull that is still
+        // running from handing over, when this one makes the target stop holding requests.
+        move = (await context.ReplaceAsync(move, move with { Attempt = move.Attempt + 1 })).Move!;
+        var lastIndex = await context.Loop.QueryAsync(static replica => replica.Raft.ApplicableIndex);
         var rest = changes;
-        while (rest.Backlog > 0 && rest.Index < changes.Index + changes.Backlog)
+        while (rest.Status == Outcome.Ok && rest.Index < lastIndex && restBytes <= maxBytes)
         {
             rest = await ReadChangesAsync(pulled with { SourceIndex = rest.Index });
+            restBytes += rest.CalculateSize();
         }
 
         if (rest.Status != Outcome.Ok)
         {
-            // The target will stop holding requests, so an earlier pull that is still running must not hand over.
-            await context.ReplaceAsync(move, move with { Attempt = move.Attempt + 1 });
             return rest;
+        }
+
+        if (restBytes > maxBytes)
+        {
+            return new ShardResponse { IsHandoverDeferred = true };
         }
 
         using var span = MoveContext.StartSpan("hand over slots", move);

@@ -16,6 +16,10 @@ internal sealed class SlotImporter(MoveContext context)
     private const int MaxPullsWithoutGain = 20;
     private const int MaxCopies = 5;
 
+    // What may be left to send at the handover. If the backlog does not shrink, it is what arrives in that time.
+    private const int MaxHandoverBytes = 1 << 20;
+    private const int MaxHandoverTransferMs = 5_000;
+
     private (string MoveId, int Count) _copies; // Those that this node has started.
 
     /// <summary>Logs the intent to import slots, unless this shard has them or cannot take them. Thread-safe.</summary>
@@ -46,18 +50,33 @@ internal sealed class SlotImporter(MoveContext context)
         map = map.Move!.SourceIndex == 0 ? await CopySnapshotAsync(map, cancellationToken) : map;
         var leastBacklog = long.MaxValue;
         var pullsWithoutGain = 0;
+        var transferableBytes = 0L;
         var isAnnounced = false;
         await AnnouncePhaseAsync();
         while (map.Move is { IsImport: true, SourceIndex: > 0 } move)
         {
             using var span = MoveContext.StartSpan(move.IsHandover ? "take over slots" : "copy changes", move);
             var request = new ShardRequest { IsFallingBehind = pullsWithoutGain > MaxPullsWithoutGain };
-            var response = await PullAsync(map, request, cancellationToken);
+            request.MaxHandoverBytes = Math.Max(MaxHandoverBytes, request.IsFallingBehind ? transferableBytes : 0);
+            var pull = await PullAsync(map, request, cancellationToken);
+            var response = pull.Response;
             if (response.Status != Outcome.Ok)
             {
                 map = await AbandonAsync(move, response);
                 await AnnouncePhaseAsync();
                 return map;
+            }
+
+            if (response.IsHandoverDeferred)
+            {
+                if (request.IsFallingBehind)
+                {
+                    pullsWithoutGain = 0; // Each attempt makes the source read its backlog.
+                }
+
+                map = await context.ReplaceAsync(move, move with { Phase = MovePhase.Importing });
+                await AnnouncePhaseAsync();
+                continue;
             }
 
             if (response.IsHandedOver && !move.IsHandover)
@@ -75,6 +94,7 @@ internal sealed class SlotImporter(MoveContext context)
                 return await WriteAsync(map, response.Rows, next: null, cancellationToken);
             }
 
+            transferableBytes = pull.EstimateBytes(MaxHandoverTransferMs);
             pullsWithoutGain = response.Backlog < leastBacklog ? 0 : pullsWithoutGain + 1;
             leastBacklog = Math.Min(leastBacklog, response.Backlog);
             var isLevel = response.Backlog == 0 || pullsWithoutGain > MaxPullsWithoutGain;
@@ -172,7 +192,7 @@ internal sealed class SlotImporter(MoveContext context)
             await context.DeleteForeignKeysAsync(map, cancellationToken);
         }
 
-        var response = await PullAsync(map, new ShardRequest(), cancellationToken);
+        var response = (await PullAsync(map, new ShardRequest(), cancellationToken)).Response;
         for (var page = 1; response.Status == Outcome.Ok; page++)
         {
             var phase = response.IsHandedOver ? MovePhase.TakingOver : MovePhase.Importing;
@@ -187,7 +207,7 @@ internal sealed class SlotImporter(MoveContext context)
             var writing = WriteAsync(map, response.Rows, next, cancellationToken);
             await Task.WhenAll(pulling, writing);
             map = await writing;
-            response = await pulling;
+            response = (await pulling).Response;
             if (response.IsThrottled)
             {
                 await context.Throttle.RestAsync(context.Time.GetElapsedTime(startedAt), cancellationToken);
@@ -206,12 +226,23 @@ internal sealed class SlotImporter(MoveContext context)
         return context.ReplaceAsync(move, move with { Phase = phase, SourceIndex = 0 });
     }
 
-    private Task<ShardResponse> PullAsync(SlotMap map, ShardRequest request, CancellationToken cancellationToken)
+    private Task<RoundTrip> PullAsync(SlotMap map, ShardRequest request, CancellationToken cancellationToken)
     {
         request.Type = Kind.Pull;
         request.HasClients = context.Throttle.HasClients;
-        return RetryAsync(
-            map, _ => context.SendAsync(map.Move!.Source, map, request, cancellationToken), cancellationToken);
+        return AskSourceAsync(map, request, cancellationToken);
+    }
+
+    private Task<RoundTrip> AskSourceAsync(SlotMap map, ShardRequest request, CancellationToken cancellationToken)
+    {
+        return RetryAsync(map, _ => SendAsync(), cancellationToken);
+
+        async Task<RoundTrip> SendAsync()
+        {
+            var sentAtMs = context.Replica.NowMs;
+            var response = await context.SendAsync(map.Move!.Source, map, request, cancellationToken);
+            return new RoundTrip(response, sentAtMs, context.Replica.NowMs);
+        }
     }
 
     /// <param name="next">The move afterwards; null if the shard then owns the slots.</param>

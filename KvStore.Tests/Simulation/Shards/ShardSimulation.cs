@@ -253,6 +253,11 @@ internal sealed class ShardSimulation(List<World> shards)
         async Task HandleAsync(SlotMover mover)
         {
             request.IsFallingBehind |= _world.OneIn(8);
+            if (_world.OneIn(8))
+            {
+                request.MaxHandoverBytes = 1;
+            }
+
             var response = await mover.HandleAsync(request);
             _world.Count($"shard {request.Type} {response.Status}");
             Transmit(() => completion.TrySetResult(response));

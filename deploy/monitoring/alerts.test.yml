@@ -80,6 +80,33 @@ tests:
               summary: The shard a serves no slots.
               runbook_url: docs/reference/alerts.md#kvstoreshardwithoutslots
 
+  - name: A move stalls, as opposed to moves that wait for a failover now and then
+    interval: 1m
+    input_series:
+      - series: kvstore_shard_handover_seconds{kvstore_cluster="a", instance="a1"}
+        values: 0+60x10
+      - series: kvstore_shard_handover_seconds{kvstore_cluster="b", instance="b1"}
+        values: 8x10
+      - series: kvstore_shard_move_waiting_seconds{kvstore_cluster="a", instance="a1"}
+        values: 0+60x10
+      - series: kvstore_shard_move_waiting_seconds{kvstore_cluster="b", instance="b1"}
+        values: 8x10
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: KvStoreHandoverStalled
+        exp_alerts:
+          - exp_labels: {severity: critical, kvstore_cluster: a}
+            exp_annotations:
+              summary: The slots that are moving to a are unavailable.
+              runbook_url: docs/reference/alerts.md#kvstorehandoverstalled
+      - eval_time: 6m
+        alertname: KvStoreMoveStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, kvstore_cluster: a}
+            exp_annotations:
+              summary: A move of slots to or from a does not advance.
+              runbook_url: docs/reference/alerts.md#kvstoremovestalled
+
   - name: The write quorum is lost, as opposed to a deposed leader that has lost its followers
     interval: 1m
     input_series:

@@ -52,6 +52,20 @@ groups:
           summary: "The shard {{ $labels.kvstore_cluster }} serves no slots."
           runbook_url: docs/reference/alerts.md#kvstoreshardwithoutslots
 
+      - alert: KvStoreHandoverStalled
+        expr: max by (kvstore_cluster) (kvstore_shard_handover_seconds) > 30
+        labels: {severity: critical}
+        annotations:
+          summary: "The slots that are moving to {{ $labels.kvstore_cluster }} are unavailable."
+          runbook_url: docs/reference/alerts.md#kvstorehandoverstalled
+
+      - alert: KvStoreMoveStalled
+        expr: max by (kvstore_cluster) (kvstore_shard_move_waiting_seconds) > 300
+        labels: {severity: warning}
+        annotations:
+          summary: "A move of slots to or from {{ $labels.kvstore_cluster }} does not advance."
+          runbook_url: docs/reference/alerts.md#kvstoremovestalled
+
       - alert: KvStoreWriteQuorumLost
         expr: min by (kvstore_cluster) (cluster:kvstore_spare_followers:current{kvstore_quorum="write"}) < 0
         for: 1m

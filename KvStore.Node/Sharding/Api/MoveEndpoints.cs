@@ -43,7 +43,10 @@ internal static class MoveEndpoints
             move.Phase is MovePhase.Exporting or MovePhase.Importing
                 ? Math.Round(mover.Exporter.Snapshot.Progress, 3)
                 : 1,
-            context.Problem);
+            context.Problem)
+        {
+            Stall = MoveHealth.DescribeStall(move, context),
+        };
 
     private static async ValueTask<object?> ReportErrorsAsync(
         EndpointFilterInvocationContext context, EndpointFilterDelegate next)

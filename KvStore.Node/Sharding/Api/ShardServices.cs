@@ -99,6 +99,7 @@ internal static class ShardServices
             }
         };
         var meter = services.GetRequiredService<NodeMetrics>().Meter;
+        MoveHealth.AddMetrics(meter, services.GetRequiredService<MoveContext>());
         meter.CreateObservableCounter(
             "kvstore.shard.dropped_messages",
             () => forwarder.DroppedCount,

@@ -29,6 +29,9 @@ internal sealed record MoveContext(
     private const int MaxKeysPerBatch = 512;
     private const int SkippedKeysPerKey = 8; // Passing over so many takes about as long as deleting one.
 
+    private volatile Period? _wait;
+    private volatile Period? _takeover;
+
     /// <summary>
     /// How far the cluster times of two shards may differ at a handover. A TTL changes by the difference, and the slots
     /// can pause for as long.
@@ -46,12 +49,26 @@ internal sealed record MoveContext(
     public ReplicationLoop Loop { get; } = new(Replica);
 
     /// <summary>What holds the current move up; null if nothing does.</summary>
-    public string? Problem { get; set; }
+    public string? Problem
+    {
+        get => _wait?.Subject;
+        set => _wait = value is null ? null : new Period(value, _wait?.StartedAt ?? Time.GetTimestamp());
+    }
+
+    /// <summary>How long there has been a <see cref="Problem"/>, whichever it was.</summary>
+    public TimeSpan WaitDuration => _wait is { } wait ? Time.GetElapsedTime(wait.StartedAt) : TimeSpan.Zero;
+
+    /// <summary>How long this node has been taking slots over; zero if it is not.</summary>
+    public TimeSpan TakeoverDuration => _takeover is { } takeover && takeover.Subject == TakeoverId
+        ? Time.GetElapsedTime(takeover.StartedAt)
+        : TimeSpan.Zero;
 
     /// <summary>The slot map of the log tail, which need not be committed.</summary>
     public SlotMap? LatestMap => Replica.Store.State.LogTail.Catalog.Slots;
 
     public string ClusterId => Replica.Store.Log.HardState.ClusterId;
+
+    private string? TakeoverId => LatestMap?.Move is { Phase: MovePhase.TakingOver } move ? move.Id : null;
 
     /// <summary>Starts a span in the trace of a move; null if that is not traced.</summary>
     public static Activity? StartSpan(string name, SlotMove move) =>
@@ -126,6 +143,11 @@ internal sealed record MoveContext(
         await Replica.Executor.SubmitAsync(command);
         var result = await command.Completion;
         await Task.Yield(); // The completing thread has clients' replies to send.
+        if (TakeoverId is var id && id != _takeover?.Subject)
+        {
+            _takeover = id is null ? null : new Period(id, Time.GetTimestamp());
+        }
+
         return result switch
         {
             WriteResult.Success or WriteResult.Unchanged or WriteResult.Unknown { IsCommitted: true } =>
@@ -227,4 +249,6 @@ internal sealed record MoveContext(
             cancellationToken.ThrowIfCancellationRequested();
         }
     }
+
+    private sealed record Period(string Subject, long StartedAt);
 }

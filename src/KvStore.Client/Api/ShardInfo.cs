@@ -64,6 +64,9 @@ public sealed record MoveInfo(
     /// <summary>The shard deletes the keys that it does not own.</summary>
     public const string Deleting = "deleting";
 
+    /// <summary>Why the move needs an operator's attention, and what to do; null if it needs none.</summary>
+    public string? Stall { get; init; }
+
     /// <summary>Describes the move in a sentence or two.</summary>
     public override string ToString() => Target is ""
         ? $"{Source} deletes its outdated keys of the slots {Slots}."

@@ -22,7 +22,7 @@ internal sealed class StatusCommand : ClusterCommand
             """;
         ExitCodes[ExitCode.Success] = "The cluster has a leader and no node has a problem or an alarm.";
         ExitCodes[ExitCode.Failure] = "No node responded.";
-        ExitCodes[ExitCode.ProblemsFound] = "The cluster has no leader, or a node has a problem or an alarm.";
+        ExitCodes[ExitCode.ProblemsFound] = "There is no leader, a node has a problem or an alarm, or a move stalls.";
     }
 
     protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
@@ -39,7 +39,7 @@ internal sealed class StatusCommand : ClusterCommand
         return isHealthy ? ExitCode.Success : ExitCode.ProblemsFound;
     }
 
-    // The table's problems include those of each other shard's nodes.
+    // The table's problems include those of each other shard's nodes, and stalled moves.
     private async Task<ShardsInfo?> TryGetShardsAsync(
         ClusterClient client, ClusterStatus status, CancellationToken cancellationToken)
     {
@@ -59,6 +59,11 @@ internal sealed class StatusCommand : ClusterCommand
 
         async Task<ShardSummary> CheckNodesAsync(ShardSummary shard)
         {
+            if (shard is { Problem: null, Move.Stall: { } stall })
+            {
+                return shard with { Problem = stall };
+            }
+
             try
             {
                 return shard.Name == info.Self

@@ -1,0 +1,61 @@
+using KvStore.Node.Sharding;
+using KvStore.Tests.Telemetry;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace KvStore.Tests.Sharding;
+
+public sealed class StalledMoveTests : SlotMoveTestBase
+{
+    private readonly ManualTimestamps _time = new();
+
+    [Fact]
+    public async Task A_long_handover_shows_in_the_status_and_the_metrics_until_it_ends()
+    {
+        var adding = await AddUntilAsync(response => response.IsHandedOver);
+        await WaitForStatusAsync(exitCode: 0, "handing over");
+
+        _time.Advance(TimeSpan.FromSeconds(20));
+
+        await WaitForStatusAsync(exitCode: 3, "No shard may be serving the slots");
+        await Target.Nodes.Leader.WaitForMetricAsync("kvstore_shard_handover_seconds", null, 20);
+        await Target.Nodes.Leader.WaitForMetricAsync("kvstore_shard_moving_slots", null, 8_192);
+        await ResumeAsync(adding);
+        await WaitForStatusAsync(exitCode: 0, "healthy");
+        await Target.Nodes.Leader.WaitForMetricAsync("kvstore_shard_handover_seconds", null, 0);
+    }
+
+    [Fact]
+    public async Task A_copy_that_keeps_failing_shows_in_the_status_and_the_metrics_until_it_is_canceled()
+    {
+        await RunAsync(Source, "SET a 1");
+        var adding = await AddUntilAsync(response => response.Index > 0);
+        OnSending = _ => throw new MoveException("The link is down.");
+        Resumed.SetResult();
+        await WaitForStatusAsync(exitCode: 0, "The link is down.");
+
+        _time.Advance(TimeSpan.FromSeconds(20));
+
+        await WaitForStatusAsync(exitCode: 3, "kvstore shard cancel");
+        await Target.Nodes.Leader.WaitForMetricAsync("kvstore_shard_move_waiting_seconds", null, 20);
+        (await Source.RunToolAsync("shard cancel")).AssertSuccess();
+        OnSending = _ => { };
+        await adding;
+        await WaitForStatusAsync(exitCode: 0, "healthy");
+        Assert.Equal(["$1 1"], await RunAsync(Source, "GET a"));
+    }
+
+    protected override void ConfigureSource(IServiceCollection services) =>
+        ChangeContext(services, context => context with { Time = _time });
+
+    protected override void ConfigureTarget(IServiceCollection services)
+    {
+        base.ConfigureTarget(services);
+        ChangeContext(services, context => context with { Time = _time });
+    }
+
+    private async Task WaitForStatusAsync(int exitCode, string text) => await Eventually.WaitForAsync(
+        () => Source.RunToolAsync("status"),
+        result => result.ExitCode == exitCode && result.Output.Contains(text, StringComparison.Ordinal),
+        result => $"{result}",
+        $"the exit code {exitCode} with '{text}'");
+}

@@ -120,6 +120,13 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
             return true;
         }
 
+        // Eviction may find only keys of moving slots, and catches up when the move has ended.
+        var hasForeignKeys = txn.Catalog.Slots is { HasForeignKeys: true };
+        if (hasForeignKeys && excessBytes + growthBytes <= group.MaxBytes)
+        {
+            return true;
+        }
+
         var isStarving = waitTime >= StarvationTimeout && growthBytes > Math.Min(SlackBytes / 2, Limits.LargeBytes);
         if ((!HasWaiters && _creditBytes >= growthBytes) || (isStarving && _creditBytes >= 0))
         {
@@ -127,7 +134,7 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
             return true;
         }
 
-        if (waitTime >= MoveTimeout && txn.Catalog.Slots is { HasForeignKeys: true })
+        if (waitTime >= MoveTimeout && hasForeignKeys)
         {
             refusal = Refuse("The keys of moving slots do not fit", "Raise it, or wait until the move has ended.");
             return false;

@@ -153,7 +153,11 @@ internal sealed record MoveContext(
             WriteResult.Success or WriteResult.Unchanged or WriteResult.Unknown { IsCommitted: true } =>
                 refusal is null ? map : throw refusal,
             WriteResult.Rejected rejected =>
-                throw new MoveException($"{Shard}: {rejected.Reason}") { IsOutOfSpace = rejected.IsOutOfSpace },
+                throw new MoveException($"{Shard}: {rejected.Reason}")
+                {
+                    IsOutOfSpace = rejected.IsOutOfSpace,
+                    ExceedsSizeLimit = rejected.ExceedsSizeLimit,
+                },
             WriteResult.Unknown unknown => throw new MoveException($"{Shard}: {unknown.Reason}"),
             _ => throw new MoveException($"{Shard} is changing its leader."),
         };
@@ -208,7 +212,7 @@ internal sealed record MoveContext(
         var foreign = new SlotSet(slot => !map.Owns(slot));
         await VisitKeysAsync(move, foreign, DeleteAsync, cancellationToken);
 
-        Task DeleteAsync((DatabaseKey Key, long Bytes)[] keys) =>
+        Task DeleteAsync(ListedKey[] keys) =>
             StepAsync(move, (txn, _) => txn.DeleteForeignKeys(keys.Select(key => key.Key)));
     }
 
@@ -216,7 +220,7 @@ internal sealed record MoveContext(
     public async Task VisitKeysAsync(
         SlotMove move,
         SlotSet slots,
-        Func<(DatabaseKey Key, long Bytes)[], Task> visit,
+        Func<ListedKey[], Task> visit,
         CancellationToken cancellationToken)
     {
         using var snapshot = await Loop.QueryAsync(_ => OpenSnapshot(move, slots));
@@ -224,7 +228,7 @@ internal sealed record MoveContext(
         for (var hasMore = true; hasMore;)
         {
             var (startedAt, isThrottled) = (Time.GetTimestamp(), Throttle.HasClients && !move.IsHandover);
-            var batch = new List<(DatabaseKey, long)>();
+            var batch = new List<ListedKey>();
             var budget = SkippedKeysPerKey * MaxKeysPerBatch / (isThrottled ? MoveThrottle.SizeDivisor : 1);
             while (budget > 0 && (hasMore = keys.MoveNext()))
             {

@@ -9,5 +9,8 @@ internal sealed class MoveException(string message) : Exception(message)
     /// <summary>Whether the shard has refused a write for its quota or a size limit.</summary>
     public bool IsOutOfSpace { get; init; }
 
+    /// <summary>Whether that was for a size limit, which counts bytes before compression.</summary>
+    public bool ExceedsSizeLimit { get; init; }
+
     public static MoveException Conflict(string message) => new(message) { IsConflict = true };
 }

@@ -15,7 +15,7 @@ internal sealed class SlotExporter(MoveContext context)
     private const int MaxChangeRows = 500_000;
     private const int MaxChangeBytes = Limits.MaxRequestBytes;
 
-    private (string MoveId, long[] Bytes)? _measured;
+    private SlotSizes? _measured;
 
     /// <summary>The snapshot that the target is reading.</summary>
     public ExportedSnapshot Snapshot { get; } = new(context);
@@ -65,8 +65,13 @@ internal sealed class SlotExporter(MoveContext context)
 
         // Measuring the slots takes a scan, which is needless if the whole shard would fit.
         var isMeasured = _measured?.MoveId == move.Id;
-        var bytes = isMeasured ? _measured!.Value.Bytes : GetDatabaseBytes();
-        var request = new ShardRequest { Type = Kind.Offer, DatabaseBytes = { bytes } };
+        var request = new ShardRequest
+        {
+            Type = Kind.Offer,
+            DatabaseBytes = { isMeasured ? _measured!.Sum(move.Slots, isVolatileOnly: false) : GetDatabaseBytes() },
+            VolatileBytes = { isMeasured ? _measured!.Sum(move.Slots, isVolatileOnly: true) : [] },
+            CompressionSavings = RoomCheck.GetCompressionSavings(context.Replica),
+        };
         var response = await context.SendAsync(move.Target, map, request, cancellationToken);
         context.Problem = response is { Reason: not "", Status: not Outcome.NoRoom } ? response.Reason : null;
         if (response is { Status: Outcome.Ok, Reason: "" })
@@ -86,7 +91,12 @@ internal sealed class SlotExporter(MoveContext context)
                 await context.ReplaceAsync(move, move with { Epoch = move.Epoch + 1 });
                 break;
             case (Outcome.NoRoom, MovePhase.Exporting) when !isMeasured:
-                _measured = (move.Id, await MeasureAsync(move, cancellationToken));
+                _measured = await MeasureAsync(move, cancellationToken);
+                break;
+            case (Outcome.NoRoom, MovePhase.Exporting) when response.FitsInParts:
+                // If the target accepts a late offer of all slots, the epoch tells it that this is another move.
+                var half = move.Slots.Take(move.Slots.Count / 2);
+                await context.ReplaceAsync(move, move with { Slots = half, Epoch = move.Epoch + 1 });
                 break;
             case (Outcome.NoRoom or Outcome.Refused, MovePhase.Exporting):
                 await CancelAsync(move.Id, response.Reason);
@@ -177,15 +187,15 @@ internal sealed class SlotExporter(MoveContext context)
             .Select(database => context.Replica.Store.State.GetTotals([database]).SizeBytes),
     ];
 
-    private async Task<long[]> MeasureAsync(SlotMove move, CancellationToken cancellationToken)
+    private async Task<SlotSizes> MeasureAsync(SlotMove move, CancellationToken cancellationToken)
     {
-        var bytes = new long[DatabaseCatalog.DatabaseCount];
+        var sizes = new SlotSizes(move.Id);
         await context.VisitKeysAsync(move, move.Slots, AddAsync, cancellationToken);
-        return bytes;
+        return sizes;
 
-        Task AddAsync((DatabaseKey Key, long Bytes)[] keys)
+        Task AddAsync(ListedKey[] keys)
         {
-            Array.ForEach(keys, key => bytes[key.Key.Database] += key.Bytes);
+            Array.ForEach(keys, sizes.Add);
             return Task.CompletedTask;
         }
     }

@@ -1,4 +1,3 @@
-using KvStore.Node.Replication;
 using KvStore.Storage;
 using static KvStore.Node.Sharding.ShardRequest.Types;
 using static KvStore.Node.Sharding.ShardResponse.Types;
@@ -16,6 +15,9 @@ internal sealed class SlotImporter(MoveContext context)
     private const int MaxPullsWithoutGain = 20;
     private const int MaxCopies = 5;
 
+    // The quota counts fresh rows uncompressed, until the engine has written them to files within a few seconds.
+    private const int MaxRetriesAtQuota = 25;
+
     // What may be left to send at the handover. If the backlog does not shrink, it is what arrives in that time.
     private const int MaxHandoverBytes = 1 << 20;
     private const int MaxHandoverTransferMs = 5_000;
@@ -24,9 +26,11 @@ internal sealed class SlotImporter(MoveContext context)
 
     /// <summary>Logs the intent to import slots, unless this shard has them or cannot take them. Thread-safe.</summary>
     /// <param name="offered">The source's record of the move.</param>
-    public async Task<ShardResponse> HandleOfferAsync(SlotMove offered, IReadOnlyList<long> databaseBytes)
+    public async Task<ShardResponse> HandleOfferAsync(SlotMove offered, ShardRequest request)
     {
-        var shortage = offered.IsHandover ? null : await context.Loop.QueryAsync(r => FindShortage(r, databaseBytes));
+        var shortage = offered.IsHandover
+            ? null
+            : await context.Loop.QueryAsync(replica => RoomCheck.FindShortage(replica, offered, request));
         var response = new ShardResponse();
         var catalogIndex = 0L;
         await context.ExecuteAsync((txn, map) =>
@@ -131,7 +135,7 @@ internal sealed class SlotImporter(MoveContext context)
         }
     }
 
-    private static ShardResponse Accept(Transaction txn, SlotMap map, SlotMove offered, string? shortage)
+    private static ShardResponse Accept(Transaction txn, SlotMap map, SlotMove offered, ShardResponse? shortage)
     {
         // No hint ever names this shard, so the epoch of a slot proves that it has been here.
         var slots = offered.Slots.Where(slot => map.Find(slot).Epoch < offered.Epoch && !map.Owns(slot));
@@ -139,7 +143,7 @@ internal sealed class SlotImporter(MoveContext context)
             : map.Move is { IsExport: true } ? (Outcome.Refused, $"{map.Self} is moving slots away. Try again later.")
             : map.Move is not null ? (Outcome.Ok, $"{map.Self} has yet to finish another move.")
             : !offered.IsHandover && !map.Shards.Contains(map.Self) ? (Outcome.Refused, $"{map.Self} has been removed.")
-            : shortage is not null ? (Outcome.NoRoom, shortage)
+            : shortage is not null ? (Outcome.NoRoom, shortage.Reason)
             : (Outcome.Ok, "");
         if (status == Outcome.Ok && map.Move is null)
         {
@@ -147,31 +151,7 @@ internal sealed class SlotImporter(MoveContext context)
             txn.PutSlots(map with { Move = offered with { Slots = slots, Phase = phase, Attempt = 0 } });
         }
 
-        return new ShardResponse { Status = status, Reason = reason };
-    }
-
-    private string? FindShortage(Replica replica, IReadOnlyList<long> databaseBytes)
-    {
-        var state = replica.Store.State;
-        foreach (var group in state.LogTail.Eviction.Groups.Where(group => group.MaxBytes > 0))
-        {
-            // A cache is always full. It may give up half of its keys, and keeps the rest for its own writes to evict.
-            var limit = new SizeLimit(group, state);
-            var roomBytes = Math.Max(0, group.MaxBytes - limit.SizeBytes + (limit.EvictableBytes / 2));
-            if (group.Databases.Sum(databaseBytes.ElementAtOrDefault) is var bytes && bytes > roomBytes)
-            {
-                return Describe(bytes, roomBytes, $"Raise {new EvictionParameter(group.OwnDatabase, false).Name}");
-            }
-        }
-
-        var headroomBytes = replica.Raft.Role == Role.Leader ? replica.Quota.GetHeadroomBytes() : long.MaxValue;
-        return databaseBytes.Sum() > headroomBytes
-            ? Describe(databaseBytes.Sum(), headroomBytes, "Raise QUOTA_MB or enlarge the volumes")
-            : null;
-
-        string Describe(long bytes, long roomBytes, string remedy) =>
-            $"{context.Shard} has no room: the slots have {bytes} bytes, and {roomBytes} fit. "
-            + $"{remedy}, or delete data.";
+        return new ShardResponse { Status = status, Reason = reason, FitsInParts = shortage?.FitsInParts == true };
     }
 
     private async Task<SlotMap> CopySnapshotAsync(SlotMap map, CancellationToken cancellationToken)
@@ -291,18 +271,19 @@ internal sealed class SlotImporter(MoveContext context)
     // Giving up would waste the pages so far.
     private async Task<T> RetryAsync<T>(SlotMap map, Func<bool, Task<T>> step, CancellationToken cancellationToken)
     {
-        for (var isRepeated = false; ; isRepeated = true)
+        for (var retries = 0; ; retries++)
         {
             try
             {
-                var result = await step(isRepeated);
+                var result = await step(retries > 0);
                 context.Problem = null;
                 return result;
             }
             catch (MoveException e) when (!e.IsConflict && context.Replica.Status.IsLeader)
             {
                 context.Problem = e.Message;
-                if (e.IsOutOfSpace && await TryCancelAsync(map, e.Message, cancellationToken))
+                var isFull = e.ExceedsSizeLimit || (e.IsOutOfSpace && retries >= MaxRetriesAtQuota);
+                if (isFull && await TryCancelAsync(map, e.Message, cancellationToken))
                 {
                     throw;
                 }

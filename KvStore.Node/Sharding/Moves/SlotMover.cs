@@ -78,7 +78,7 @@ internal sealed class SlotMover(MoveContext context)
             (Kind.Settings, _) => await ReadSettingsAsync(),
             _ when own?.ConfirmedBy != context.ClusterId =>
                 throw new MoveException($"{context.Shard} has yet to hear from all other shards."),
-            (Kind.Offer, { IsExport: true } move) => await _importer.HandleOfferAsync(move, request.DatabaseBytes),
+            (Kind.Offer, { IsExport: true } move) => await _importer.HandleOfferAsync(move, request),
             (Kind.Pull, { IsImport: true } move) => await Exporter.HandlePullAsync(move, request),
             (Kind.Cancel, { } move) => new ShardResponse
             {

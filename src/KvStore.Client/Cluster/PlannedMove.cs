@@ -48,6 +48,10 @@ public sealed record PlannedMove(string Source, string Target, string Slots, int
             .SelectMany(range => Enumerable.Range(range.First, range.Last - range.First + 1)),
     ];
 
+    internal static int CountSlots(string ranges) => ranges.Split(' ', StringSplitOptions.RemoveEmptyEntries)
+        .Select(range => Array.ConvertAll(range.Split('-'), slot => int.Parse(slot, CultureInfo.InvariantCulture)))
+        .Sum(bounds => bounds[^1] - bounds[0] + 1);
+
     // Within a range, a slot and its position rise together.
     private static string Format(List<int> slots) => string.Join(
         ' ',

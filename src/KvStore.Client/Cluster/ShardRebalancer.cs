@@ -37,7 +37,6 @@ public sealed class ShardRebalancer(
         var progress = 0.0;
         var totalSlots = 0;
         var leftSlots = 0;
-        PlannedMove? started = null;
         var targets = new Dictionary<string, string>(); // Of each source's last move, whoever has started it.
         while (!await RetryAsync(TakeStepAsync, progress, cancellationToken))
         {
@@ -71,9 +70,13 @@ public sealed class ShardRebalancer(
                     }
                 }
 
-                progress = started is null
-                    ? progress
-                    : 1 - ((leftSlots - (move.Progress * started.SlotCount)) / totalSlots);
+                if (totalSlots > 0)
+                {
+                    // The source moves only a part of the planned slots if the target is a full cache.
+                    var movedSlots = move.Progress * PlannedMove.CountSlots(move.Slots);
+                    progress = 1 - ((leftSlots - movedSlots) / totalSlots);
+                }
+
                 OnProgress(move.ToString(), progress);
                 return false;
             }
@@ -97,7 +100,6 @@ public sealed class ShardRebalancer(
             leftSlots = plan.Sum(planned => planned.SlotCount);
             totalSlots = Math.Max(totalSlots, leftSlots);
             await client.StartMoveAsync(shards[next.Source], next.Target, next.Slots, cancellationToken);
-            started = next;
             targets[next.Source] = next.Target;
             return false;
         }

@@ -50,6 +50,10 @@ public sealed record SlotSet
     /// <summary>Returns the slots of this set that meet a condition.</summary>
     public SlotSet Where(Func<int, bool> condition) => new(slot => Contains(slot) && condition(slot));
 
+    /// <summary>Returns the lowest slots of this set.</summary>
+    public SlotSet Take(int count) =>
+        new(Enumerable.Range(0, HashSlot.Count).Where(Contains).Take(count).ToHashSet().Contains);
+
     /// <inheritdoc/>
     public bool Equals(SlotSet? other) => _text == other?._text;
 

@@ -22,8 +22,8 @@ public sealed class SlotSnapshot(StateView view, SlotSet slots) : IDisposable
     public int PageBytes { get; set; }
 
     /// <summary>Lazily lists the keys of the slots with their sizes, and null for each other key.</summary>
-    public IEnumerable<(DatabaseKey Key, long Bytes)?> ListKeys() => view.Scan(AllKeys).Select(
-        row => Resolve(row) is { } key ? (key, GetSize(row)) : default((DatabaseKey, long)?));
+    public IEnumerable<ListedKey?> ListKeys() => view.Scan(AllKeys).Select(
+        row => Resolve(row) is { } key ? new ListedKey(key, GetSize(row), row.ExpiresAtMs != 0) : default(ListedKey?));
 
     /// <summary>Lazily reads the pages, some of which may be empty. The scripts belong to all slots.</summary>
     /// <param name="idempotency">The shard's idempotency keys, from no earlier than the view.</param>

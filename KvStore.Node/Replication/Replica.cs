@@ -467,6 +467,7 @@ internal sealed class Replica
 
     private void Tick()
     {
+        RaftNode.IsSlewPaused = Store.State.LogTail.Catalog.Slots?.Move is { TimeShiftMs: not 0 };
         RaftNode.Tick(Now, _time.GetUtcNow().ToUnixTimeMilliseconds());
         UpdateClock();
         Quota.MeasureIfDue(Now);

@@ -83,8 +83,7 @@ public abstract class SlotMoveTestBase : IAsyncLifetime
     {
         ChangeContext(services, context =>
         {
-            // The time for which a response is held looks like clock skew.
-            return context with { Send = SendAsync, MaxClockSkewMs = (long)Eventually.Deadline.TotalMilliseconds };
+            return context with { Send = SendAsync };
 
             async Task<ShardResponse> SendAsync(ShardRequest request, CancellationToken cancellationToken)
             {

@@ -60,6 +60,9 @@ public sealed class RaftNode
     /// <summary>What the driver tells its peers' drivers. The node attaches it to its messages unread.</summary>
     public NodeHealth Health { set => _state.Health = value; }
 
+    /// <summary>Whether this node, as the leader, stops correcting the cluster time towards the wall clocks.</summary>
+    public bool IsSlewPaused { set => _state.Clock.IsSlewPaused = value; }
+
     /// <summary>The monotonic time by which the driver must run the next step.</summary>
     public TimeSpan NextTimer
     {

@@ -54,6 +54,7 @@ internal static class ShardServices
             {
                 Throttle = provider.GetRequiredService<MoveThrottle>(),
                 ConfiguredShards = [.. options.Sharding.Shards.Select(shard => shard.Name)],
+                HasBackups = backups is not null,
                 HasBackedUp = index => backups?.HasBackedUp(index) != false,
             };
         });

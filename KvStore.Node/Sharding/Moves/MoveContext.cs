@@ -33,13 +33,16 @@ internal sealed record MoveContext(
     private volatile Period? _takeover;
 
     /// <summary>
-    /// How far the cluster times of two shards may differ at a handover. A TTL changes by the difference, and the slots
-    /// can pause for as long.
+    /// How far the difference of two cluster times may be from the <see cref="SlotMove.TimeShiftMs"/> at a handover.
+    /// A TTL changes by the error, and the slots can pause for as long.
     /// </summary>
     public long MaxClockSkewMs { get; init; } = 1_000;
 
     /// <summary>The names in this node's <c>SHARDS</c>.</summary>
     public IReadOnlyList<string> ConfiguredShards { get; init; } = [];
+
+    /// <summary>Whether the shard has continuous backups, and so can be restored to a time.</summary>
+    public bool HasBackups { get; init; } = true;
 
     /// <summary>Returns whether the shard's backups have a log index. Without backups, it returns true.</summary>
     public Func<long, bool> HasBackedUp { get; init; } = static _ => true;
@@ -107,9 +110,18 @@ internal sealed record MoveContext(
     /// <summary>Waits until this shard's cluster time has passed a time of another.</summary>
     public async Task WaitForClockAsync(long timeMs, CancellationToken cancellationToken)
     {
+        var move = LatestMap?.Move;
         while (timeMs - Replica.NowMs is >= 0 and var behindMs)
         {
-            Problem = behindMs > MaxClockSkewMs ? $"The clock of {Shard} is behind. Synchronize the clocks." : null;
+            if (!Replica.Status.IsLeader || LatestMap?.Move != move)
+            {
+                throw MoveException.Conflict("The move or the leader has changed.");
+            }
+
+            Problem = behindMs > MaxClockSkewMs
+                ? $"The cluster time of {Shard} is behind. The move continues by itself within "
+                    + $"{Math.Ceiling(behindMs / 60_000.0)} min."
+                : null;
             var delay = TimeSpan.FromMilliseconds(Math.Min(behindMs, MaxClockSkewMs) + 1);
             await Task.Delay(delay, Time, cancellationToken);
         }

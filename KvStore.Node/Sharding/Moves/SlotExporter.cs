@@ -83,7 +83,12 @@ internal sealed class SlotExporter(MoveContext context)
         {
             case (Outcome.Owned, MovePhase.HandedOver):
                 // A restore to a time must not find the deletion here without the ownership there.
-                await context.WaitForClockAsync(response.TimeMs, cancellationToken);
+                if (context.HasBackups)
+                {
+                    Snapshot.Close();
+                    await context.WaitForClockAsync(response.TimeMs, cancellationToken);
+                }
+
                 await context.ReplaceAsync(move, move with { Phase = MovePhase.Deleting });
                 break;
             case (Outcome.Owned, MovePhase.Exporting):
@@ -131,6 +136,11 @@ internal sealed class SlotExporter(MoveContext context)
 
         if (pulled.SourceIndex == 0)
         {
+            if (pulled.TimeShiftMs != 0 && move.TimeShiftMs != pulled.TimeShiftMs)
+            {
+                move = (await context.ReplaceAsync(move, move with { TimeShiftMs = pulled.TimeShiftMs })).Move!;
+            }
+
             var id = await Snapshot.OpenAsync(move, pulled.Slots, GetDatabaseBytes().Sum());
             return Snapshot.ReadPage(id, page: 0, request.HasClients);
         }

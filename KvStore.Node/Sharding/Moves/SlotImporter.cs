@@ -22,6 +22,9 @@ internal sealed class SlotImporter(MoveContext context)
     private const int MaxHandoverBytes = 1 << 20;
     private const int MaxHandoverTransferMs = 5_000;
 
+    // After the handover, waiting this much longer for the clock is better than another copy.
+    private const int MaxClockWaitMs = 15_000;
+
     private (string MoveId, int Count) _copies; // Those that this node has started.
 
     /// <summary>Logs the intent to import slots, unless this shard has them or cannot take them. Thread-safe.</summary>
@@ -64,7 +67,7 @@ internal sealed class SlotImporter(MoveContext context)
             request.MaxHandoverBytes = Math.Max(MaxHandoverBytes, request.IsFallingBehind ? transferableBytes : 0);
             var pull = await PullAsync(map, request, cancellationToken);
             var response = pull.Response;
-            if (response.Status != Outcome.Ok)
+            if (response.Status != Outcome.Ok || HasClockJumped(move, pull))
             {
                 map = await AbandonAsync(move, response);
                 await AnnouncePhaseAsync();
@@ -94,7 +97,7 @@ internal sealed class SlotImporter(MoveContext context)
             if (response is { IsHandedOver: true, Backlog: 0 })
             {
                 // What the source has reported as expired must not come back.
-                await context.WaitForClockAsync(response.TimeMs, cancellationToken);
+                await context.WaitForClockAsync(response.TimeMs + move.TimeShiftMs, cancellationToken);
                 return await WriteAsync(map, response.Rows, next: null, cancellationToken);
             }
 
@@ -102,9 +105,7 @@ internal sealed class SlotImporter(MoveContext context)
             pullsWithoutGain = response.Backlog < leastBacklog ? 0 : pullsWithoutGain + 1;
             leastBacklog = Math.Min(leastBacklog, response.Backlog);
             var isLevel = response.Backlog == 0 || pullsWithoutGain > MaxPullsWithoutGain;
-            var skewMs = Math.Abs(response.TimeMs - context.Replica.NowMs);
-            var isReady = response.IsHandedOver || (isLevel && skewMs <= context.MaxClockSkewMs);
-            var phase = isReady ? MovePhase.TakingOver : MovePhase.Importing;
+            var phase = response.IsHandedOver || isLevel ? MovePhase.TakingOver : MovePhase.Importing;
             var next = move with { SourceIndex = response.Index, Phase = phase };
             map = await WriteAsync(map, response.Rows, next, cancellationToken);
             if (map.Move is { IsHandover: true, SourceIndex: 0 } restarted && !response.IsHandedOver)
@@ -113,12 +114,6 @@ internal sealed class SlotImporter(MoveContext context)
             }
 
             await AnnouncePhaseAsync();
-            if (isLevel && !isReady)
-            {
-                throw new MoveException(
-                    $"The clocks of {move.Source} and {move.Target} differ by more than {context.MaxClockSkewMs} ms, "
-                    + "which would change the TTLs. Synchronize the machines' clocks.");
-            }
         }
 
         return map;
@@ -154,13 +149,27 @@ internal sealed class SlotImporter(MoveContext context)
         return new ShardResponse { Status = status, Reason = reason, FitsInParts = shortage?.FitsInParts == true };
     }
 
+    // If this shard's time has jumped ahead after the handover, the keys expire early, just as its own do.
+    private bool HasClockJumped(SlotMove move, RoundTrip pull) => pull.Response.IsHandedOver
+        ? move.TimeShiftMs - pull.MaxShiftMs > context.MaxClockSkewMs + MaxClockWaitMs
+        : !pull.AgreesWith(move.TimeShiftMs, context.MaxClockSkewMs);
+
+    // Clocks that nearly agree get no shift, so that absolute expiry times stay as the clients have set them.
+    private async Task<SlotMap> MeasureTimeShiftAsync(SlotMap map, CancellationToken cancellationToken)
+    {
+        var probe = await AskSourceAsync(map, new ShardRequest(), cancellationToken);
+        var shiftMs = probe.AgreesWith(shiftMs: 0, context.MaxClockSkewMs / 2) ? 0 : probe.MaxShiftMs;
+        return await context.ReplaceAsync(map.Move!, map.Move! with { TimeShiftMs = shiftMs });
+    }
+
     private async Task<SlotMap> CopySnapshotAsync(SlotMap map, CancellationToken cancellationToken)
     {
         var previous = map.Move!;
         _copies = (previous.Id, _copies.MoveId == previous.Id ? _copies.Count + 1 : 1);
         if (_copies.Count > MaxCopies)
         {
-            var reason = $"The copy had to start over {MaxCopies} times, for flushes, failovers or too many writes.";
+            var reason = $"The copy had to start over {MaxCopies} times, for flushes, failovers, clock changes "
+                + "or too many writes. Run the command again when the shards are less busy.";
             await TryCancelAsync(map, reason, cancellationToken);
         }
 
@@ -172,6 +181,7 @@ internal sealed class SlotImporter(MoveContext context)
             await context.DeleteForeignKeysAsync(map, cancellationToken);
         }
 
+        map = await MeasureTimeShiftAsync(map, cancellationToken);
         var response = (await PullAsync(map, new ShardRequest(), cancellationToken)).Response;
         for (var page = 1; response.Status == Outcome.Ok; page++)
         {
@@ -237,6 +247,7 @@ internal sealed class SlotImporter(MoveContext context)
             rows = new SlotRows { Keys = { rows.Keys }, Scripts = { rows.Scripts } };
         }
 
+        rows = new TimeShift(move.TimeShiftMs).Apply(rows);
         return await RetryAsync(map, StepAsync, cancellationToken);
 
         Task<SlotMap> StepAsync(bool isRepeated) =>

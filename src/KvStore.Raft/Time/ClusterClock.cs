@@ -30,6 +30,9 @@ internal sealed class ClusterClock(long minTimeMs)
     /// <summary>The cluster time since the Unix epoch, minus the monotonic time.</summary>
     public TimeSpan Offset { get; private set; }
 
+    /// <summary>Whether <see cref="SlewTowards"/> leaves the clock as it is.</summary>
+    public bool IsSlewPaused { get; set; }
+
     /// <summary>Returns the cluster time in Unix milliseconds.</summary>
     public long GetTimeMs(TimeSpan now) => (long)(now + Offset).TotalMilliseconds;
 
@@ -94,7 +97,7 @@ internal sealed class ClusterClock(long minTimeMs)
     public void SlewTowards(IEnumerable<long> wallClocksMs, TimeSpan now)
     {
         var error = TimeSpan.FromMilliseconds(LowerMedian(wallClocksMs)) - now - Offset;
-        var maxSlew = GetMaxSlew(now);
+        var maxSlew = IsSlewPaused ? TimeSpan.Zero : GetMaxSlew(now);
         Offset += TimeSpans.Min(TimeSpans.Max(error, -maxSlew), maxSlew);
         _adjustedAt = now;
     }

@@ -14,6 +14,12 @@ public sealed record SlotMove(string Id, string Source, string Target, SlotSet S
     /// <summary>On the target, the index in the source's log that its rows reflect; 0 while some are missing.</summary>
     public long SourceIndex { get; init; }
 
+    /// <summary>
+    /// How far the target's cluster time was ahead of the source's when the copy began; 0 if they nearly agreed. The
+    /// target adds it to the times in the rows. Unless it is 0, neither shard slews its cluster time.
+    /// </summary>
+    public long TimeShiftMs { get; init; }
+
     /// <summary>The W3C <c>traceparent</c> of the move's spans; empty if it is not traced.</summary>
     public string TraceParent { get; init; } = "";
 
@@ -31,6 +37,7 @@ public sealed record SlotMove(string Id, string Source, string Target, SlotSet S
         {
             Attempt = stored.Attempt,
             SourceIndex = stored.SourceIndex,
+            TimeShiftMs = stored.TimeShiftMs,
             TraceParent = stored.TraceParent,
         };
 
@@ -44,6 +51,7 @@ public sealed record SlotMove(string Id, string Source, string Target, SlotSet S
         Phase = (int)Phase,
         Attempt = Attempt,
         SourceIndex = SourceIndex,
+        TimeShiftMs = TimeShiftMs,
         TraceParent = TraceParent,
     };
 }

@@ -1,0 +1,134 @@
+using System.Globalization;
+using KvStore.Node.Sharding;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace KvStore.Tests.Sharding;
+
+public sealed class SlotMoveClockTests : SlotMoveTestBase
+{
+    private const long HourMs = 3_600_000;
+
+    private readonly WallClock _sourceClock = new();
+    private readonly WallClock _targetClock = new();
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task TTLs_and_idle_times_survive_a_move_between_different_cluster_times(bool isSourceAhead)
+    {
+        await StartAheadAsync(isSourceAhead ? Source : Target);
+        var added = await RunAsync(
+            Source,
+            "XADD {a}stream IDMP producer first * f v",
+            "XADD {a}stream 9999999999999-0 f v",
+            "XGROUP CREATE {a}stream group 0",
+            "XREADGROUP GROUP group ada CLAIM 1800000 STREAMS {a}stream >",
+            $"SET a v PX {HourMs}",
+            "SET {a}forever v",
+            "HSET {a}hash f 1 g 2 h 3",
+            $"HPEXPIRE {{a}}hash {HourMs} FIELDS 2 f g");
+        var adding = await AddUntilAsync(response => response.Index > 0);
+        await RunAsync(
+            Source,
+            "XACK {a}stream group 9999999999999-0",
+            "HPERSIST {a}hash FIELDS 1 g",
+            "HPEXPIRE {a}hash 1 FIELDS 1 h",
+            "SET {a}gone v PX 1");
+
+        await ResumeAsync(adding);
+
+        Assert.InRange(await ReadLastNumberAsync("PTTL a"), HourMs / 2, HourMs);
+        Assert.InRange(await ReadLastNumberAsync("HPTTL {a}hash FIELDS 1 f"), HourMs / 2, HourMs);
+        Assert.InRange(await ReadLastNumberAsync("XINFO CONSUMERS {a}stream group"), 1, HourMs / 2);
+        Assert.Equal([":-1", ":0", ":2"], await RunAsync(Target, "PTTL {a}forever", "EXISTS {a}gone", "HLEN {a}hash"));
+        Assert.Equal([added[0]], await RunAsync(Target, "XADD {a}stream IDMP producer first * f v"));
+        Assert.Equal(["*0"], await RunAsync(Target, "XPENDING {a}stream group IDLE 1800000 - + 9"));
+        var claims = await RunAsync(
+            Target,
+            "XREADGROUP GROUP group bob CLAIM 1800000 STREAMS {a}stream >",
+            "XREADGROUP GROUP group bob CLAIM 1 STREAMS {a}stream >");
+        Assert.DoesNotContain(added[0], claims[0]);
+        Assert.Contains(added[0], claims[1]);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_source_that_starts_ahead_during_a_move_revives_no_key(bool isHandedOver)
+    {
+        await RunAsync(Source, $"SET a v PX {3 * HourMs}", $"SET {{a}}gone v PX {HourMs}");
+        ShardResponse? last = null;
+        var adding = await AddUntilAsync(response => (last = response).IsHandedOver == isHandedOver && last.Index > 0);
+        last!.Backlog = 1; // The target has to pull again.
+
+        await StartAheadAsync(Source);
+        await ResumeAsync(adding);
+
+        Assert.InRange(await ReadLastNumberAsync("PTTL a"), HourMs / 2, HourMs);
+        Assert.Equal([":0"], await RunAsync(Target, "EXISTS {a}gone"));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_cluster_time_that_is_ahead_is_corrected_only_after_the_move(bool isSourceAhead)
+    {
+        var shard = isSourceAhead ? Source : Target;
+        await StartAheadAsync(shard);
+        var adding = await AddUntilAsync(response => response.Index > 0);
+        var clock = shard.Nodes.Leader.Services.GetRequiredService<MoveContext>().Replica.Clock;
+        var offset = clock.Offset;
+        var untilMs = clock.NowMs + 1_000;
+
+        await Eventually.IsTrueAsync("several heartbeats", () => Task.FromResult(clock.NowMs > untilMs));
+
+        Assert.Equal(offset, clock.Offset);
+        await ResumeAsync(adding);
+        await Eventually.IsTrueAsync("a correction", () => Task.FromResult(clock.Offset < offset));
+    }
+
+    [Fact]
+    public async Task A_source_with_backups_keeps_the_keys_until_its_clock_has_passed_the_takeover()
+    {
+        using var backups = new TemporaryFolder();
+        Source.Nodes.Settings["BACKUP_URL"] = Path.Combine(backups.Path, "backups");
+        Target.Nodes.Settings["BACKUP_URL"] = Path.Combine(backups.Path, "backups");
+        await Task.WhenAll(Source.RestartAsync(Source), StartAheadAsync(Target));
+        await RunAsync(Source, "SET a 1");
+
+        var adding = AddAsync();
+
+        await Target.WaitForAsync("GET a", "$1 1");
+        await Eventually.IsTrueAsync(
+            "the source to wait", async () => (await Source.RunToolAsync("status")).Output.Contains("120 min"));
+        Assert.Contains("keys=1", await Source.Primary.ExecuteAsync("INFO keyspace"));
+        await StartAheadAsync(Source);
+        (await adding).AssertSuccess();
+        await Task.WhenAll(Source.Nodes.StopAllAsync(), Target.Nodes.StopAllAsync());
+    }
+
+    protected override void ConfigureSource(IServiceCollection services) =>
+        services.AddSingleton<TimeProvider>(_sourceClock);
+
+    protected override void ConfigureTarget(IServiceCollection services) =>
+        base.ConfigureTarget(services.AddSingleton<TimeProvider>(_targetClock));
+
+    // The cluster time stays two hours ahead, although the wall clock is corrected.
+    private async Task StartAheadAsync(TestShard shard)
+    {
+        var clock = shard == Source ? _sourceClock : _targetClock;
+        clock.Error = TimeSpan.FromHours(2);
+        await shard.RestartAsync(shard == Source ? [Source] : [Source, Target]);
+        clock.Error = TimeSpan.Zero;
+    }
+
+    private async Task<long> ReadLastNumberAsync(string command) =>
+        long.Parse((await Target.Primary.ExecuteAsync(command)).Split(':')[^1], CultureInfo.InvariantCulture);
+
+    private sealed class WallClock : TimeProvider
+    {
+        public TimeSpan Error { get; set; }
+
+        public override DateTimeOffset GetUtcNow() => base.GetUtcNow() + Error;
+    }
+}

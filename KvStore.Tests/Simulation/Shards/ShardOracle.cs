@@ -71,13 +71,14 @@ internal sealed class ShardOracle
         state.Catalog.Slots is { IsCopy: false } map && map.Owns(slot);
 
     // A collection has another ID on each shard.
-    private static string Describe(ExpectedState state, int slot)
+    private static string Describe(ExpectedState state, int slot, long shiftMs = 0)
     {
         var keys =
             from pair in state.StoredKeys
             let name = state.Resolve(pair.Key)
             where name is not null && HashSlot.OfStored(KeyName.ToBytes(pair.Key)) == slot
-            select $"{name}={DescribeValue(pair.Value)} until {pair.Value.ExpiresAtMs}";
+            let expiresAtMs = pair.Value.ExpiresAtMs == 0 ? 0 : pair.Value.ExpiresAtMs - shiftMs
+            select $"{name}={DescribeValue(pair.Value)} until {expiresAtMs}";
         return string.Join(", ", keys.Order(StringComparer.Ordinal));
 
         string DescribeValue(ExpectedWrite write)
@@ -116,11 +117,12 @@ internal sealed class ShardOracle
         if (after.Catalog != before.Catalog && after.Catalog.Slots is { } map)
         {
             _history.Add((shard.Time.Now, map));
-            Array.ForEach(Slots, slot => CheckOwner(shard, entry, after, slot));
+            var shiftMs = before.Catalog.Slots?.Move?.TimeShiftMs ?? 0;
+            Array.ForEach(Slots, slot => CheckOwner(shard, entry, after, slot, shiftMs));
         }
     }
 
-    private void CheckOwner(World shard, Entry entry, ExpectedState state, int slot)
+    private void CheckOwner(World shard, Entry entry, ExpectedState state, int slot, long shiftMs)
     {
         var owner = _owners.GetValueOrDefault(slot);
         if (!Serves(state, slot))
@@ -151,17 +153,19 @@ internal sealed class ShardOracle
         }
 
         shard.Count(shard.AreFaultsOver ? "slot moved after the faults" : "slot moved");
-        if (Describe(state, slot) != handover.Keys)
+        shard.Count(shiftMs == 0 ? "expiry times kept" : "expiry times shifted");
+        if (Describe(state, slot, shiftMs) != handover.Keys)
         {
             shard.Oracle.Fail(
-                $"Single Owner: {shard.Shard} has got {Describe(state, slot)} instead of {handover.Keys}.");
+                $"Single Owner: {shard.Shard} has got {Describe(state, slot, shiftMs)} instead of {handover.Keys}.");
         }
 
         // The next leader of the source can be behind its predecessor (Rule 15).
-        if (entry.TimeMs < handover.Entry.TimeMs && handover.Source.Leader?.Replica!.Raft.Term == handover.Entry.Term)
+        var timeMs = entry.TimeMs - shiftMs;
+        if (timeMs < handover.Entry.TimeMs && handover.Source.Leader?.Replica!.Raft.Term == handover.Entry.Term)
         {
             shard.Oracle.Fail(
-                $"Expiration Accuracy: slot {slot} goes back by {handover.Entry.TimeMs - entry.TimeMs} ms.");
+                $"Expiration Accuracy: slot {slot} goes back by {handover.Entry.TimeMs - timeMs} ms.");
         }
     }
 

@@ -11,9 +11,6 @@ namespace KvStore.Tests.Simulation;
 /// </summary>
 internal sealed class ShardSimulation(List<World> shards)
 {
-    // A cluster time can be off by several seconds here, and would take minutes to be corrected.
-    private const int MaxClockSkewMs = 20_000;
-
     // Further pages earn no time, so that a snapshot without an end times out.
     private const int MaxPages = 2_000;
 
@@ -196,7 +193,7 @@ internal sealed class ShardSimulation(List<World> shards)
         var context = new MoveContext(
             shard.Shard, replica, shard.Options.Limits, Send, (_, _) => { }, tasks, shard.Random, machine)
         {
-            MaxClockSkewMs = MaxClockSkewMs,
+            MaxClockSkewMs = _world.Pick(100, 1_000, 20_000), // A low one makes moves shift the expiry times.
             HasBackedUp = index => shard.Backups?.GetAgent(machine.Name).HasBackedUp(index) != false,
         };
         var process = new Process(replica, new SlotMover(context), context.Throttle, tasks);

@@ -56,6 +56,21 @@ public sealed class SlotMoveRoomTests : SlotMoveTestBase
     }
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Slow)]
+    public async Task A_cache_at_twice_its_limit_refuses_writes_until_the_move_has_ended()
+    {
+        await RunAsync(Source, [.. Enumerable.Range(0, 100).Select(i => $"SET {{a}}{i} {Value}")]);
+        var adding = await AddUntilAsync(response => response.IsHandedOver);
+        await RunAsync(Source, "CONFIG SET maxmemory 40000 maxmemory-policy allkeys-lru");
+
+        Assert.StartsWith("-OOM", await Source.Primary.ExecuteAsync("SET b 1"));
+
+        await ResumeAsync(adding);
+        await RunAsync(Source, "SET b 1");
+        Assert.Equal([":100"], await RunAsync(Target, "DBSIZE"));
+    }
+
+    [Fact]
     public async Task No_slot_moves_until_the_keys_without_a_TTL_fit()
     {
         (await AddAsync()).AssertSuccess();

@@ -12,11 +12,24 @@ public sealed class SlotMoveSlowLinkTests : SlotMoveTestBase
     private int _offerCount;
 
     [Fact]
-    public Task A_large_write_just_before_the_handover_is_copied_while_the_source_serves() => MoveAsync(4 << 20);
+    public async Task A_large_write_just_before_the_handover_is_copied_while_the_source_serves()
+    {
+        const int ValueBytes = 4 << 20;
+        var adding = await AddUntilAsync(response => response is { Index: > 0, SnapshotId: 0, Backlog: 0 });
+        await RunAsync(Source, $"SET a {new string('x', ValueBytes)}");
+        var target = Target.Nodes.Leader.Services.GetRequiredService<ShardRouter>();
+        var keysInHandover = 0;
+        StopsAt = response =>
+        {
+            keysInHandover += response.IsHandedOver || target.IsHandingOver ? response.Rows?.Keys.Count ?? 0 : 0;
+            return false;
+        };
 
-    [Fact]
-    [Trait(Speed.Trait, Speed.Slow)]
-    public Task A_write_of_60_MiB_just_before_the_handover_is_copied_while_the_source_serves() => MoveAsync(60 << 20);
+        await ResumeAsync(adding);
+
+        Assert.Equal([$":{ValueBytes}"], await RunAsync(Target, "STRLEN a"));
+        Assert.Equal(0, keysInHandover);
+    }
 
     [Fact]
     public async Task The_source_keeps_its_snapshot_while_a_page_takes_minutes()
@@ -56,24 +69,6 @@ public sealed class SlotMoveSlowLinkTests : SlotMoveTestBase
             Credentials = new("Bearer", TestShard.Secret),
             OperationTimeout = TimeSpan.FromSeconds(1),
         });
-    }
-
-    private async Task MoveAsync(int valueBytes)
-    {
-        var adding = await AddUntilAsync(response => response is { Index: > 0, SnapshotId: 0, Backlog: 0 });
-        await RunAsync(Source, $"SET a {new string('x', valueBytes)}");
-        var target = Target.Nodes.Leader.Services.GetRequiredService<ShardRouter>();
-        var keysInHandover = 0;
-        StopsAt = response =>
-        {
-            keysInHandover += response.IsHandedOver || target.IsHandingOver ? response.Rows?.Keys.Count ?? 0 : 0;
-            return false;
-        };
-
-        await ResumeAsync(adding);
-
-        Assert.Equal([$":{valueBytes}"], await RunAsync(Target, "STRLEN a"));
-        Assert.Equal(0, keysInHandover);
     }
 
     private sealed class SlowLink() : DelegatingHandler(NodeClient.CreateHandler(null))

@@ -229,6 +229,9 @@ public sealed class SlotMoveTests : SlotMoveTestBase
 
         Assert.Contains("can never fit", (await adding).Error);
         Assert.Equal([":3000000"], await RunAsync(Source, "STRLEN a"));
+        await RunAsync(Target, "CONFIG SET maxmemory 4mb");
+        (await AddAsync()).AssertSuccess();
+        Assert.Equal([":3000000"], await RunAsync(Target, "STRLEN a"));
     }
 
     [Fact]

@@ -44,6 +44,19 @@ public sealed class StalledMoveTests : SlotMoveTestBase
         Assert.Equal(["$1 1"], await RunAsync(Source, "GET a"));
     }
 
+    [Fact]
+    public async Task A_move_that_was_canceled_for_starting_over_succeeds_when_it_is_run_again()
+    {
+        await RunAsync(Source, "SET a 1");
+        OnSending = request => request.SnapshotId = 0; // The source has no such snapshot.
+
+        Assert.Contains("Run the command again", (await AddAsync()).Error);
+
+        OnSending = _ => { };
+        (await AddAsync()).AssertSuccess();
+        Assert.Equal(["$1 1"], await RunAsync(Target, "GET a"));
+    }
+
     protected override void ConfigureSource(IServiceCollection services) =>
         ChangeContext(services, context => context with { Time = _time });
 

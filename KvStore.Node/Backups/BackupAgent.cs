@@ -23,6 +23,12 @@ internal sealed class BackupAgent(BackupOptions options, Replica replica, TimePr
     private volatile SnapshotScheduler? _scheduler;
     private long _failureCount;
 
+    /// <summary>
+    /// Returns whether the data is worth restoring, or null while that is not known. The backups of a shard that was
+    /// wiped or replaced would pass for the latest ones of its name. Set it before the agent runs.
+    /// </summary>
+    public Func<bool?> MayBackUp { get; set; } = static () => true;
+
     /// <summary>The leader's <see cref="SnapshotScheduler.Age"/>; null on other nodes.</summary>
     public TimeSpan? SnapshotAge => _scheduler?.Age;
 
@@ -51,7 +57,7 @@ internal sealed class BackupAgent(BackupOptions options, Replica replica, TimePr
         {
             while (true)
             {
-                if (replica.Status is { IsLeader: true, ClusterId: { } clusterId } status)
+                if (replica.Status is { IsLeader: true, ClusterId: { } clusterId } status && MayBackUp() == true)
                 {
                     var location = new BackupLocation(options.Target, clusterId, random);
                     var context = new BackupContext(
@@ -68,6 +74,10 @@ internal sealed class BackupAgent(BackupOptions options, Replica replica, TimePr
                 {
                     SnapshotScheduler.Fail(
                         _requests, "This node is no longer the leader. Send the request to the new one.");
+                }
+                else if (MayBackUp() == false)
+                {
+                    SnapshotScheduler.Fail(_requests, "A shard backs up only while it serves. See kvstore status.");
                 }
 
                 await Task.Delay(options.ArchiveInterval / 2, time, cancellationToken);
@@ -103,7 +113,10 @@ internal sealed class BackupAgent(BackupOptions options, Replica replica, TimePr
         try
         {
             // Within the term, a task ends only with an unexpected exception, which is rethrown below.
-            while (replica.Status is { IsLeader: true } status && status.Term == term && !tasks.Any(t => t.IsCompleted))
+            while (replica.Status is { IsLeader: true } status
+                && status.Term == term
+                && MayBackUp() == true
+                && !tasks.Any(t => t.IsCompleted))
             {
                 var termAge = time.GetElapsedTime(startedAt);
                 replica.Alarms.Set(AlarmKind.Backup, DescribeProblem(archiver, scheduler, termAge));
@@ -123,7 +136,10 @@ internal sealed class BackupAgent(BackupOptions options, Replica replica, TimePr
 
             // There may be no next leader, because the whole cluster is stopping.
             using var timeout = new CancellationTokenSource(options.ArchiveInterval * FinalArchiveIntervals, time);
-            await IgnoreCancellationAsync(archiver.ArchiveRemainderAsync(timeout.Token));
+            if (MayBackUp() == true)
+            {
+                await IgnoreCancellationAsync(archiver.ArchiveRemainderAsync(timeout.Token));
+            }
         }
     }
 

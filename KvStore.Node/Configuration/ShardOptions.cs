@@ -14,6 +14,9 @@ internal sealed record ShardOptions(string Name, IReadOnlyList<ShardAddress> Sha
     private const string Syntax = "a list of shards, each with the Redis address and the URL of its primary endpoint, "
         + "such as shard1=db1:6390 http://db1:8090,shard2=db2:6390 http://db2:8090";
 
+    /// <summary>Whether <c>SHARDS</c> names the <see cref="InitialSlots"/>.</summary>
+    public bool HasExplicitSlots { get; init; }
+
     /// <summary>Reads <c>SHARD</c> and <c>SHARDS</c>. Invalid values record errors.</summary>
     /// <returns>Null if neither is set, or if one is invalid.</returns>
     public static ShardOptions? Read(SettingsReader settings)
@@ -77,7 +80,7 @@ internal sealed record ShardOptions(string Name, IReadOnlyList<ShardAddress> Sha
         Require(withoutSlots is null, $"{withoutSlots?.Name} has no slots. Give slots to every shard, or to none");
         var error = SlotMap.FindError(ranges);
         Require(error is null, $"{error}. Give each slot from 0 to {HashSlot.Count - 1} to one shard");
-        return new ShardOptions(name, shards, ranges);
+        return new ShardOptions(name, shards, ranges) { HasExplicitSlots = slots is not [] };
     }
 
     // NAME=HOST:PORT URL [PEER_URL] [FIRST-LAST ...]

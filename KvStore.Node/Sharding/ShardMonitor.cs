@@ -1,7 +1,6 @@
 using KvStore.Client;
 using KvStore.Node.Configuration;
 using KvStore.Node.Execution;
-using KvStore.Node.Replication;
 using KvStore.Storage;
 using KvStore.Transport;
 
@@ -12,14 +11,13 @@ namespace KvStore.Node.Sharding;
 /// wrong place. On the leader, it also gives a new shard its map, and keeps the hints in that map up to date. A shard
 /// that is down changes nothing.
 /// </summary>
+/// <param name="getShard">Polls a primary endpoint, like <see cref="ShardClient.GetShardAsync"/>.</param>
 internal sealed partial class ShardMonitor(
     ShardRouter router,
-    SlotMover mover,
-    ShardClient client,
-    NodeStatus status,
-    CommandExecutor executor,
-    TimeProvider time,
-    ILogger<ShardMonitor> logger) : BackgroundService
+    MemberChanges memberChanges,
+    MoveContext context,
+    Func<Uri, CancellationToken, Task<ShardInfo>> getShard,
+    ILogger logger) : BackgroundService
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan StartupPollInterval = TimeSpan.FromMilliseconds(250);
@@ -27,48 +25,90 @@ internal sealed partial class ShardMonitor(
     // A follower needs its result only for its own clients, and for when it is elected.
     private static readonly TimeSpan FollowerPollInterval = TimeSpan.FromSeconds(10);
 
+    // A shard calls after each of its checks, which can wait for a poll to time out.
+    private static readonly TimeSpan CallLifetime = 3 * PollInterval;
+
     private volatile ShardPoll[] _polls =
         [.. router.Options.Shards.Select(shard => new ShardPoll(shard, Info: null, "It has not been asked yet."))];
 
+    private volatile Call? _call;
     private HashSet<string> _logged = [];
 
     /// <summary>The last poll of each shard, in the order of their addresses. Thread-safe.</summary>
     public IReadOnlyList<ShardPoll> Polls => _polls;
 
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    private bool IsLeader => context.Replica.Status.IsLeader;
+
+    /// <summary>Notes what another shard announces. Thread-safe.</summary>
+    /// <exception cref="FormatException">Its map is malformed.</exception>
+    public void OnRequest(ShardRequest request)
+    {
+        if (request.Type != ShardRequest.Types.Kind.Exchange || request.Receiver != context.Shard)
+        {
+            return;
+        }
+
+        var sender = SlotMap.Parse(request.Map.Span);
+        if (context.LatestMap?.IsPeerOf(sender) == true)
+        {
+            router.OnAnnounced(sender);
+        }
+        else if (!sender.IsCopy
+            && sender.MemberNames.Contains(context.Shard)
+            && router.FindAddress(sender.Self) is null)
+        {
+            _call = new Call(sender, context.Time.GetTimestamp());
+        }
+    }
+
+    /// <summary>Returns whether the current incarnation of a shard answers now. Thread-safe.</summary>
+    public async Task<bool> IsCurrentAsync(string shard, CancellationToken cancellationToken) =>
+        router.FindAddress(shard) is { } address
+        && await PollAsync(address, cancellationToken) is { Error: null, Relation: ShardRelation.Current };
+
+    /// <summary>Runs until it is canceled.</summary>
+    public async Task RunAsync(CancellationToken stoppingToken)
     {
         while (!stoppingToken.IsCancellationRequested)
         {
             var members = router.Map?.Members ?? [];
-            router.Setup = await CheckAsync(stoppingToken);
-            var checkedAt = time.GetTimestamp();
+            await CheckAsync(stoppingToken);
+            var checkedAt = context.Time.GetTimestamp();
             do
             {
-                await Task.Delay(StartupPollInterval, time, stoppingToken);
+                await Task.Delay(StartupPollInterval, context.Time, stoppingToken);
             }
-            while (time.GetElapsedTime(checkedAt) < GetPollInterval()
+            while (context.Time.GetElapsedTime(checkedAt) < GetPollInterval()
                 && members.SequenceEqual(router.Map?.Members ?? []));
         }
     }
 
+    protected override Task ExecuteAsync(CancellationToken stoppingToken) => RunAsync(stoppingToken);
+
     [LoggerMessage(EventId = 4902, Message = "{Problem}")]
     private static partial void LogProblem(ILogger logger, LogLevel level, string problem);
 
-    private TimeSpan GetPollInterval() => status.Current switch
+    private TimeSpan GetPollInterval() => context.Replica.Status switch
     {
-        { IsLeader: true } when router.Map is null => StartupPollInterval,
+        { IsLeader: true } when router.Map is null || _polls.Any(IsJoining) => StartupPollInterval,
         { IsLeader: false, HasLeader: true } when router.Problem is null => FollowerPollInterval,
         _ => PollInterval,
     };
 
-    private async Task<SetupReport> CheckAsync(CancellationToken stoppingToken)
+    private bool IsJoining(ShardPoll poll) =>
+        poll is { Error: null, Map: not { IsConfirmed: true } } && router.IsMember(poll.Address.Name);
+
+    private async Task CheckAsync(CancellationToken stoppingToken)
     {
         _polls = await Task.WhenAll(router.Addresses.Select(address => PollAsync(address, stoppingToken)));
+        context.Peers = _polls.ToDictionary(poll => poll.Address.Name, poll => poll.Info?.ClusterId);
         var members = Array.FindAll(
             _polls,
             poll => router.IsMember(poll.Address.Name) || router.Map?.FindMember(poll.Address.Name) is null);
-        var report = SetupReport.Create(router.Options, status.Current.ClusterId, router.Map, members);
-        if (report.NewMap is { } map && status.Current.IsLeader && !await TryAssignAsync(map))
+        var caller = _call is var (sender, at) && context.Time.GetElapsedTime(at) < CallLifetime ? sender : null;
+        var own = router.Map?.AsStoredBy(context.ClusterId);
+        var report = SetupReport.Create(router.Options, context.Replica.Status.ClusterId, own, members, caller);
+        if (report.NewMap is { } map && IsLeader && !await TryAssignAsync(map))
         {
             report = report with
             {
@@ -78,13 +118,12 @@ internal sealed partial class ShardMonitor(
             };
         }
 
-        if (status.Current.IsLeader)
+        router.Setup = report;
+        if (IsLeader)
         {
             LogNewProblems(report);
             await LearnAsync(stoppingToken);
         }
-
-        return report;
     }
 
     private void LogNewProblems(SetupReport report)
@@ -108,9 +147,22 @@ internal sealed partial class ShardMonitor(
     {
         try
         {
-            foreach (var poll in _polls.Where(poll => poll.Error is null && poll.Map is not null))
+            foreach (var poll in _polls.Where(poll => poll.Map?.Self == poll.Address.Name))
             {
-                await mover.LearnAsync(poll.Map!, stoppingToken);
+                if (poll.Error is null || poll.Relation == ShardRelation.SelfIsReplaced)
+                {
+                    await memberChanges.LearnAsync(poll.Map!);
+                }
+            }
+
+            // A member that has lost its data, and whose settings lack this shard, has no other way to hear of it.
+            var unaware = _polls.Where(poll => poll is { Error: null, Info: { } info }
+                && info.MapId != router.Map?.Id
+                && !info.Peers.ContainsKey(context.Shard));
+            var names = unaware.Select(poll => poll.Address.Name).Intersect(router.Map?.MemberNames ?? []).ToList();
+            if (names is not [] && await context.ReadMapAsync() is { IsReplaced: false } map)
+            {
+                await context.AnnounceAsync(map, names, stoppingToken);
             }
         }
         catch (MoveException)
@@ -123,6 +175,11 @@ internal sealed partial class ShardMonitor(
     {
         var previous = Array.Find(_polls, poll => poll.Address == address)
             ?? new(address, Info: null, "It was removed.");
+        if (previous.Relation == ShardRelation.SelfIsReplaced)
+        {
+            return previous; // That is final, even if the shard cannot log it.
+        }
+
         if (previous.Error is not null && !router.IsMember(address.Name) && router.Options.Find(address.Name) is null)
         {
             return previous; // It has been shut down, and something else may get its address.
@@ -130,7 +187,16 @@ internal sealed partial class ShardMonitor(
 
         try
         {
-            return new ShardPoll(address, await client.GetShardAsync(address.PeerUrl, stoppingToken), Error: null);
+            var earlier = context.LatestMap;
+            var poll = new ShardPoll(address, await getShard(address.PeerUrl, stoppingToken), Error: null);
+            poll = poll with { Relation = FindRelation(earlier, poll) };
+            if (poll.Relation is ShardRelation.SelfIsReplaced or ShardRelation.Diverged && !router.Setup.IsDisputed)
+            {
+                // The shard must not go on serving while another poll times out.
+                router.Setup = SetupReport.Create(router.Options, context.ClusterId, earlier, [poll], caller: null);
+            }
+
+            return poll;
         }
         catch (NodeException e) when (e.Message == ApiProblem.NotFound.Detail)
         {
@@ -143,16 +209,31 @@ internal sealed partial class ShardMonitor(
         }
     }
 
+    // A member knows this shard as it was before the poll. Only a leader knows afterwards which slots it has given up.
+    private ShardRelation FindRelation(SlotMap? earlier, ShardPoll poll)
+    {
+        var name = poll.Address.Name;
+        if (poll.Map?.Self != name || name == context.Shard || earlier?.MemberNames.Contains(name) != true)
+        {
+            return ShardRelation.Unknown;
+        }
+
+        var relation = earlier.GetRelation(poll.Map);
+        return relation == ShardRelation.Current && IsLeader && context.LatestMap?.IsOutdatedBy(poll.Map) == true
+            ? ShardRelation.Diverged
+            : relation;
+    }
+
     // Returns false if the store has keys. If nothing is written otherwise, the next check tries again.
     private async Task<bool> TryAssignAsync(SlotMap map)
     {
         var isEmpty = true;
-        var command = new PendingCommand(key: [], time.GetTimestamp())
+        var command = new PendingCommand(key: [], context.Time.GetTimestamp())
         {
-            Execute = txn => isEmpty = txn.Source.Format < FormatVersions.Sharding || txn.TryAssignSlots(map),
+            Execute = txn => isEmpty = txn.Source.Format < FormatVersions.ShardIdentity || txn.TryAssignSlots(map),
             RequiresCommit = true,
         };
-        await executor.SubmitAsync(command);
+        await context.Replica.Executor.SubmitAsync(command);
         var result = await command.Completion;
         await Task.Yield(); // The completing thread has clients' replies to send.
         if (result is WriteResult.Success && !map.IsCopy && router.LatestMap?.GetRanges(map.Self) is { } ranges)
@@ -162,4 +243,6 @@ internal sealed partial class ShardMonitor(
 
         return isEmpty;
     }
+
+    private sealed record Call(SlotMap Sender, long ReceivedAt);
 }

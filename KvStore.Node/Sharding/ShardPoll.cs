@@ -12,4 +12,7 @@ internal sealed record ShardPoll(ShardAddress Address, ShardInfo? Info, string? 
 {
     /// <summary>The committed slot map in the answer; null if it has none.</summary>
     public SlotMap? Map { get; } = Info?.MapBase64 is { } bytes ? SlotMap.Parse(bytes) : null;
+
+    /// <summary>What that map meant for this shard when it came.</summary>
+    public ShardRelation Relation { get; init; }
 }

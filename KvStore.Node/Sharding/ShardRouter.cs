@@ -16,6 +16,7 @@ internal sealed class ShardRouter(
     // It covers a failover. Holding requests for longer would let a shard that is down stall the clients of this one.
     private static readonly TimeSpan MaxHoldTime = TimeSpan.FromSeconds(15);
 
+    private readonly TaskCompletionSource _checked = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile SetupReport _setup = SetupReport.Unchecked;
     private volatile AddressBook _addresses = new(Map: null, options.Shards);
     private volatile Hold? _hold;
@@ -31,8 +32,19 @@ internal sealed class ShardRouter(
         }
     }
 
-    /// <summary>Whether requests may have to <see cref="WaitForHandoverAsync"/>.</summary>
-    public bool IsHandingOver => FindHandover() is not null;
+    /// <summary>Whether requests may have to wait for the <see cref="FirstCheck"/>, or for a handover.</summary>
+    public bool IsHoldingRequests => !FirstCheck.IsCompleted || IsHandingOver;
+
+    /// <summary>
+    /// Completes when this node has tried to reach all other shards once. Requests for keys wait for it, because the
+    /// shard may have been replaced while it was down.
+    /// </summary>
+    public Task FirstCheck => _checked.Task;
+
+    /// <summary>Whether the cluster counts on this shard's data; null before the <see cref="FirstCheck"/>.</summary>
+    public bool? HasCurrentData => FirstCheck.IsCompleted
+        ? LatestMap is { IsReplaced: false } map && IsConfirmed(map) && !Setup.IsDisputed
+        : null;
 
     /// <summary>The slot map that writes see, which can be ahead of <see cref="Map"/>.</summary>
     public SlotMap? LatestMap => store.State.LogTail.Catalog.Slots;
@@ -46,11 +58,21 @@ internal sealed class ShardRouter(
     public SetupReport Setup
     {
         get => _setup is var setup && !(setup.PrecedesMap && Map is not null) ? setup : SetupReport.Unchecked;
-        set => _setup = value;
+        set
+        {
+            _setup = value;
+            _checked.TrySetResult();
+        }
     }
 
     /// <summary>Why this shard serves no keys, and what to change; null if it serves them.</summary>
     public string? Problem => FindProblem(Map);
+
+    private bool IsHandingOver => FindHandover() is not null;
+
+    /// <summary>Returns whether a command can use keys without naming any, as a script or a listing does.</summary>
+    public static bool UsesUnnamedKeys(Command command) =>
+        command.Keys.IsMovable || command.Categories.HasFlag(AclCategories.Keyspace);
 
     /// <summary>Returns why a node must not start with this store; null if it may.</summary>
     /// <param name="options">Null if the node has no <c>SHARD</c>.</param>
@@ -136,12 +158,12 @@ internal sealed class ShardRouter(
     /// </remarks>
     public void OnAnnounced(SlotMap other)
     {
-        if (other.Id != Map?.Id || other.Move is not { IsExport: false } move)
+        if (other.Move is not { IsExport: false } move)
         {
             return;
         }
 
-        if (move.Phase == MovePhase.TakingOver)
+        if (move is { Phase: MovePhase.TakingOver, IsInterrupted: false })
         {
             _takeover = new(move, time.GetTimestamp());
         }
@@ -166,9 +188,15 @@ internal sealed class ShardRouter(
     public bool IsMember(string shard) => Map?.Shards.Contains(shard) != false;
 
     /// <summary>Returns why clients must not be sent to another shard; null if they may.</summary>
-    public string? FindFault(string shard) => FindAddress(shard) is null
-        ? $"{shard} has no address. Add it to SHARDS on the nodes of {options.Name}."
-        : Setup.Faults.GetValueOrDefault(shard);
+    public string? FindFault(string shard) => LatestMap switch
+    {
+        { IsReplaced: true } map when shard == map.Self && IsConfirmed(map) => SetupReport.DescribeReplaced(shard),
+        { } map when shard != map.Self && map.FindMember(shard) is { IsLost: true } =>
+            $"{shard} is lost. To give its slots to the others, run kvstore shard recover {shard} --remove.",
+        _ when FindAddress(shard) is null =>
+            $"{shard} has no address. Add it to SHARDS on the nodes of {options.Name}.",
+        _ => Setup.Faults.GetValueOrDefault(shard),
+    };
 
     /// <summary>Returns the error for a Redis request that this shard must not execute; null if it may.</summary>
     /// <param name="request">It must have as many arguments as the command accepts.</param>
@@ -180,20 +208,21 @@ internal sealed class ShardRouter(
             return RequestSlots.CrossSlotError;
         }
 
-        // A script, a listing or a flush uses keys without naming any.
         ShardAddress? owner = null;
-        var usesKeys = command.Keys.IsMovable || command.Categories.HasFlag(AclCategories.Keyspace);
-        var problem = slot != RequestSlots.None ? Locate(slot, out owner) : usesKeys ? Problem : null;
+        var problem = slot != RequestSlots.None ? Locate(slot, out owner) : UsesUnnamedKeys(command) ? Problem : null;
         return problem is not null ? $"CLUSTERDOWN {problem}"
             : owner is not null ? $"MOVED {slot} {owner.RedisAddress}"
             : RequestSlots.FindRefusal(command, request);
     }
 
-    private string? FindProblem(SlotMap? map) => Setup.Problem ?? (map is null
-        ? $"{options.Name} has no slots yet. It gets them once the primary endpoints of all shards answer."
-        : FindMismatch(options, map) ?? (IsConfirmed(map)
-            ? null
-            : $"{options.Name} is new or restored. It serves its slots once it has heard from all other shards."));
+    private string? FindProblem(SlotMap? map) => Setup.Problem ?? FindMismatch(options, map) ?? map switch
+    {
+        null => $"{options.Name} has no slots yet. It gets them once the primary endpoints of all shards answer.",
+        _ when !IsConfirmed(map) =>
+            $"{options.Name} is new or restored, and serves no keys yet. kvstore status shows what it waits for.",
+        { IsReplaced: true } => SetupReport.DescribeReplaced(options.Name),
+        _ => null,
+    };
 
     // A new leader may not know yet that the start of the handover is committed.
     private SlotMove? FindHandover() => Map?.Move switch

@@ -27,4 +27,27 @@ public sealed class HandoverModelTests(ITestOutputHelper output)
     [InlineData(HandoverBug.NeverHandsOver, "A move is stuck")]
     public void Injected_bug_has_a_counterexample(HandoverBug bug, string violation) => Assert.StartsWith(
         violation, new HandoverModel(shardCount: 2, maxMoves: 1, maxWrites: 1, bug).Check().Counterexample);
+
+    [Theory]
+    [InlineData(1, 1, 1)]
+    [InlineData(2, 0, 1)]
+    [InlineData(1, 0, 2)]
+    public void A_slot_keeps_one_owner_and_its_last_copy_through_disasters(int moves, int writes, int disasters)
+    {
+        var (stateCount, counterexample) = new HandoverModel(2, moves, writes, HandoverBug.None, disasters).Check();
+
+        output.WriteLine($"{stateCount} states");
+        Assert.True(counterexample is null, counterexample);
+    }
+
+    [Theory]
+    [InlineData(HandoverBug.KeepsGeneration, "Keys revert")]
+    [InlineData(HandoverBug.IgnoresGeneration, "A replaced shard serves")]
+    [InlineData(HandoverBug.IgnoresIncarnation, "A replaced shard serves")]
+    [InlineData(HandoverBug.EmptyShardClaimsAll, "Two owners")]
+    [InlineData(HandoverBug.SuccessorAnswersPull, "The only copy is deleted")]
+    [InlineData(HandoverBug.ServesEmptySlot, "An empty slot is served")]
+    public void Injected_bug_has_a_counterexample_with_a_disaster(HandoverBug bug, string violation) =>
+        Assert.StartsWith(
+            violation, new HandoverModel(2, maxMoves: 1, maxWrites: 0, bug, maxDisasters: 2).Check().Counterexample);
 }

@@ -31,7 +31,7 @@ public sealed class SlotMoveRestoreTests : SlotMoveTestBase, IDisposable
         Assert.StartsWith("-CLUSTERDOWN shard1 is new or restored", await source.Primary.ExecuteAsync("GET a"));
         await target.StartAsync(source, target);
 
-        var (owner, other) = isHandedOver || isTargetLate ? (target, source) : (source, target);
+        var (owner, other) = isTargetLate ? (target, source) : (source, target);
         await owner.WaitForAsync("GET a", value);
         await other.WaitForAsync("GET a", $"-MOVED 15495 {owner.RedisAddress}");
         await other.WaitForAsync("DBSIZE", ":0");
@@ -79,18 +79,42 @@ public sealed class SlotMoveRestoreTests : SlotMoveTestBase, IDisposable
     }
 
     [Fact]
-    public async Task A_shard_that_is_restored_to_before_another_was_added_gives_way_to_it()
+    public async Task A_shard_that_is_restored_to_before_another_was_added_gives_way_to_it_if_the_operator_agrees()
     {
         await using var restored = new TestShard("shard1");
         await CopyAsync(Source, restored);
         (await AddAsync()).AssertSuccess();
-        await TestShard.StartAllAsync(restored);
+        await Task.WhenAll(restored.StartAsync(restored, Target), Target.RestartAsync(restored, Target));
+        await restored.WaitForProblemAsync("shard2 was added after the restored point");
 
-        await Target.RestartAsync(restored, Target);
+        (await restored.RunToolAsync("shard recover shard1 --accept-data-loss")).AssertSuccess();
 
-        await restored.WaitForAsync("GET a", "-CLUSTERDOWN");
-        await restored.RestartAsync(restored, Target);
         await restored.WaitForAsync("GET a", Moved);
+    }
+
+    [Theory]
+    [InlineData(true, "")]
+    [InlineData(true, " --remove")]
+    [InlineData(false, "")]
+    [InlineData(false, " --remove")]
+    public async Task The_moving_keys_survive_the_loss_of_either_shard_in_a_handover(bool isSourceLost, string option)
+    {
+        var (lost, survivor) = isSourceLost ? (Source, Target) : (Target, Source);
+        await RunAsync(Source, "SET a 1");
+        StopsAt = response => response.IsHandedOver;
+        using var interrupt = new CancellationTokenSource();
+        var adding = Source.RunToolAsync($"shard add {Target.Url}", interrupt.Token);
+        await Stopped.Task.WaitAsync(Eventually.Deadline);
+        await interrupt.CancelAsync();
+        await adding;
+        await Task.WhenAll(Source.Nodes.StopAllAsync(), Target.Nodes.StopAllAsync());
+        Directory.Delete(lost.DataDirectory, recursive: true);
+        await Task.WhenAll(Source.RestartAsync(Source, Target), Target.RestartAsync(Source, Target));
+        await lost.WaitForProblemAsync("has started without its data");
+
+        (await survivor.RunToolAsync($"shard recover {lost.Name} --accept-data-loss{option}")).AssertSuccess();
+
+        Assert.Equal(["$1 1"], await RunAsync(survivor, "GET a"));
     }
 
     private async Task CopyAsync(TestShard from, TestShard to)

@@ -21,7 +21,7 @@ public sealed class SlotMoveSlowLinkTests : SlotMoveTestBase
         var keysInHandover = 0;
         StopsAt = response =>
         {
-            keysInHandover += response.IsHandedOver || target.IsHandingOver ? response.Rows?.Keys.Count ?? 0 : 0;
+            keysInHandover += response.IsHandedOver || target.IsHoldingRequests ? response.Rows?.Keys.Count ?? 0 : 0;
             return false;
         };
 

@@ -161,6 +161,7 @@ public sealed class SlotMoveTests : SlotMoveTestBase
         await Source.Nodes.Leader.ExecuteAsync("SET a 1");
         StopsAt = response => response.Index > 0;
         await Client.AddShardAsync(Source.Primary.Address, Target.Entry, default);
+        await Target.WaitForAsync("CLUSTER INFO", "cluster_state:ok");
         await Client.StartMoveAsync(Source.Primary.Address, "shard2", "15495", default);
         await Stopped.Task.WaitAsync(Eventually.Deadline);
         await Target.Primary.DisposeAsync();

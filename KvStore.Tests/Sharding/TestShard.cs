@@ -1,3 +1,5 @@
+using KvStore.Client;
+using KvStore.Storage;
 using KvStore.Tests.Cli;
 using Microsoft.Extensions.DependencyInjection;
 
@@ -20,6 +22,8 @@ public sealed class TestShard(string name, int size = 1, Action<IServiceCollecti
 
     public string RedisAddress => $"127.0.0.1:{_redisPort}";
 
+    public string DataDirectory => Nodes.GetDataDirectory("leader");
+
     public string Url => $"http://127.0.0.1:{_httpPort}";
 
     /// <summary>Where the other shards reach this one, if not at <see cref="Url"/>.</summary>
@@ -40,6 +44,7 @@ public sealed class TestShard(string name, int size = 1, Action<IServiceCollecti
     public async Task StartAsync(params TestShard[] shards)
     {
         Configure(shards);
+        Nodes.Settings["SHARDS"] += shards is [_] ? " 0-16383" : "";
         Nodes.Settings["ALLOW_FLUSH"] = "true";
         await Nodes.InitializeAsync();
         Primary = await Nodes.StartProxyAsync(new() { ["urls"] = Url, ["REDIS_PORT"] = $"{_redisPort}" });
@@ -60,14 +65,44 @@ public sealed class TestShard(string name, int size = 1, Action<IServiceCollecti
         reply => reply,
         $"'{text}' in the reply of {name} to {command}");
 
+    /// <summary>Waits until the shard's reason for serving no keys has a text.</summary>
+    public Task WaitForProblemAsync(string text) => Eventually.WaitForAsync(
+        TryGetInfoAsync,
+        info => info?.Problem?.Contains(text, StringComparison.Ordinal) == true,
+        info => $"{info?.Problem}",
+        $"'{text}' in the problem of {name}");
+
+    /// <summary>Returns the committed slot map, once the shard has one.</summary>
+    public async Task<SlotMap> GetMapAsync()
+    {
+        var info = await Eventually.WaitForAsync(
+            TryGetInfoAsync, info => info?.MapId is not null, info => $"{info?.Problem}", $"the map of {name}");
+        return SlotMap.Parse(info!.MapBase64);
+    }
+
     /// <summary>Runs the <c>kvstore</c> tool against this shard.</summary>
-    internal Task<CliResult> RunToolAsync(string arguments) =>
-        KvStoreCli.RunAsync([.. arguments.Split(' '), "--node", Url], new() { ["CLUSTER_SECRET"] = Secret });
+    /// <param name="interrupt">Simulates Ctrl+C.</param>
+    internal Task<CliResult> RunToolAsync(string arguments, CancellationToken interrupt = default) =>
+        KvStoreCli.RunAsync([.. arguments.Split(' '), "--node", Url], new() { ["CLUSTER_SECRET"] = Secret }, interrupt);
 
     public async ValueTask DisposeAsync()
     {
         await (Primary?.DisposeAsync() ?? ValueTask.CompletedTask);
         await Nodes.DisposeAsync();
+    }
+
+    private async Task<ShardInfo?> TryGetInfoAsync()
+    {
+        using var http = new HttpMessageInvoker(NodeClient.CreateHandler(null));
+        var client = new ShardClient(new NodeClient(http) { Credentials = new("Bearer", Secret) });
+        try
+        {
+            return await client.GetShardAsync(new Uri(Url), CancellationToken.None);
+        }
+        catch (NodeException e) when (e.IsTransient)
+        {
+            return null;
+        }
     }
 
     private void Configure(TestShard[] shards)

@@ -20,6 +20,11 @@ internal static class Simulation
     /// <param name="isTracing">Whether to record <see cref="SimulationResult.Trace"/>.</param>
     public static SimulationResult Run(SimulationPlan plan, InjectedBug bug = InjectedBug.None, bool isTracing = false)
     {
+        if (plan.HasDisasters)
+        {
+            return DisasterSimulation.Run(plan, bug, isTracing);
+        }
+
         if (plan.ShardCount > 1)
         {
             return ShardSimulation.Run(plan, bug, isTracing);

@@ -31,6 +31,9 @@ internal sealed record SimulationPlan
     /// <summary>Whether the plan was made by <see cref="CreateClassic"/>.</summary>
     public bool IsClassic { get; init; }
 
+    /// <summary>Whether the plan was made by <see cref="CreateDisasters"/>.</summary>
+    public bool HasDisasters { get; init; }
+
     /// <summary>The number of clusters. Each has the nodes, and a share of the faults.</summary>
     public int ShardCount { get; init; } = 1;
 
@@ -101,6 +104,17 @@ internal sealed record SimulationPlan
             Schedule = CreateSchedule(random, [.. plan.Faults], nodeCount),
         };
     }
+
+    /// <summary>Plans a run in which shards are lost and restored. Its operator chooses the faults.</summary>
+    public static SimulationPlan CreateDisasters(int seed) => new()
+    {
+        Seed = seed,
+        HasDisasters = true,
+        NodeCount = CreateRandom(seed).OneIn(5) ? 3 : 1,
+        Workloads = new HashSet<Workload>(),
+        Faults = new HashSet<Fault>(),
+        Schedule = [],
+    };
 
     /// <summary>Plans a run of six nodes under a fixed mix of faults and workloads.</summary>
     public static SimulationPlan CreateClassic(int seed)

@@ -81,6 +81,17 @@ public sealed class ShardClient(NodeClient nodes)
     public Task RemoveShardAsync(Uri leader, string name, CancellationToken cancellationToken) =>
         SendAsync(nodes.Delete(leader, "/admin/shard/members", name), cancellationToken);
 
+    /// <summary>Tells a shard that another is lost for good. If that one answers there, this is a 409.</summary>
+    public Task DeclareLostAsync(Uri leader, string name, CancellationToken cancellationToken) => SendAsync(
+        nodes.Post(leader, $"/admin/shard/lost-members?name={Uri.EscapeDataString(name)}"), cancellationToken);
+
+    /// <summary>Lets a shard replace its predecessor, and serve slots empty if no shard has their keys.</summary>
+    /// <param name="leader">The shard's leader or primary endpoint.</param>
+    /// <param name="slots">Ranges such as <c>0-5460</c>, separated by spaces; there may be none.</param>
+    /// <param name="cancellationToken">Cancels the request.</param>
+    public Task AcceptLossAsync(Uri leader, string slots, CancellationToken cancellationToken) => SendAsync(
+        nodes.Post(leader, $"/admin/shard/lost-slots?slots={Uri.EscapeDataString(slots)}"), cancellationToken);
+
     /// <summary>Lets a cluster without shards keep its keys when it is restarted as the first shard.</summary>
     public Task AllowShardingAsync(Uri leader, CancellationToken cancellationToken) =>
         SendAsync(nodes.Post(leader, "/admin/shard/convert"), cancellationToken);

@@ -22,6 +22,9 @@ public static class FormatVersions
     /// <summary>The first format in which a node can name its cluster after the handshake.</summary>
     public const int ClusterNotice = 6;
 
+    /// <summary>The first format in which a slot map has generations and incarnations.</summary>
+    public const int ShardIdentity = 7;
+
     /// <summary>The latest format that this release can read.</summary>
-    public const int Latest = 6;
+    public const int Latest = 7;
 }

@@ -130,6 +130,7 @@ internal static class CliApplication
                 ShardChangeCommand.CreateRemove(context),
                 ShardChangeCommand.CreateRebalance(context),
                 new ShardCancelCommand(context),
+                new ShardRecoverCommand(context),
                 new ShardConvertCommand(context),
                 ShardCommand.CreateExec(context),
                 ShardCommand.CreateDiff(context),

@@ -5,7 +5,7 @@ using KvStore.Resp;
 
 namespace KvStore.Node.Redis;
 
-/// <summary>Decides which Redis requests wait during a <c>CLIENT PAUSE</c>, or a handover of slots.</summary>
+/// <summary>Decides which Redis requests wait during a <c>CLIENT PAUSE</c>, or for the owner of a slot.</summary>
 internal static class PausedRequests
 {
     // The commands outside of @write that Redis holds back with the writes.
@@ -49,10 +49,15 @@ internal static class PausedRequests
     private static Task FindWait(RedisServer server, Command command, Arguments request, bool mayWrite)
     {
         var resumed = server.Pause.WaitUntilResumedAsync(mayWrite);
-        return resumed.IsCompleted && server.Shards is { } shards
-            ? shards.WaitForHandoverAsync(
-                command.Name is "flushall" or "flushdb" ? null : RequestSlots.Find(command, request))
-            : resumed;
+        if (!resumed.IsCompleted || server.Shards is not { } shards)
+        {
+            return resumed;
+        }
+
+        var slot = RequestSlots.Find(command, request);
+        return !shards.FirstCheck.IsCompleted && (slot != RequestSlots.None || ShardRouter.UsesUnnamedKeys(command))
+            ? shards.FirstCheck
+            : shards.WaitForHandoverAsync(command.Name is "flushall" or "flushdb" ? null : slot);
     }
 
     private static bool MayWrite(Command command, Arguments request) => OtherWrites.Contains(command.Name)

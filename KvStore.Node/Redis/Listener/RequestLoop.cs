@@ -136,7 +136,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                     continue;
                 }
 
-                if ((_server.Pause.IsActive || _server.Shards is { IsHandingOver: true })
+                if ((_server.Pause.IsActive || _server.Shards is { IsHoldingRequests: true })
                     && !await PausedRequests.WaitAsync(connection, request))
                 {
                     break;

@@ -22,6 +22,12 @@ internal static class MoveEndpoints
             .RequireLeader();
         shard.MapPost("/members", AddAsync).WithSummary("Add a shard without slots").RequireLeader();
         shard.MapDelete("/members/{name}", RemoveAsync).WithSummary("Remove a shard without slots").RequireLeader();
+        shard.MapPost("/lost-members", DeclareLostAsync)
+            .WithSummary("Remove a shard that is lost for good, whatever slots it has")
+            .RequireLeader();
+        shard.MapPost("/lost-slots", AcceptLossAsync)
+            .WithSummary("Let this shard serve slots empty if no shard has their keys")
+            .RequireLeader();
         shard.MapPost("/requests", AnswerAsync).RequireLeader().ExcludeFromDescription();
     }
 
@@ -97,26 +103,42 @@ internal static class MoveEndpoints
                 $"Another shard has the address of {shard.Name}. Correct SHARDS on its nodes.");
         }
 
-        await mover.SetMemberAsync(shard.Name, shard.Entry, cancellationToken);
+        await mover.Members.AddAsync(shard.Name, shard.Entry, cancellationToken);
         return Results.NoContent();
     }
 
     private static async Task<IResult> RemoveAsync(string name, SlotMover mover, CancellationToken cancellationToken)
     {
-        await mover.SetMemberAsync(name, address: null, cancellationToken);
+        await mover.Members.RemoveAsync(name, cancellationToken);
         return Results.NoContent();
     }
 
-    private static async Task<IResult> AnswerAsync(HttpContext context, SlotMover mover, ShardRouter router)
+    private static async Task<IResult> DeclareLostAsync(
+        string? name, SlotMover mover, ShardMonitor monitor, CancellationToken cancellationToken)
+    {
+        // The operator's machine may be the only one that cannot reach it.
+        if (await monitor.IsCurrentAsync(
+            name ?? throw new FormatException("The parameter 'name' must be that of a shard."), cancellationToken))
+        {
+            throw MoveException.Conflict($"{name} is running with its data. Run kvstore shard remove {name} instead.");
+        }
+
+        await mover.Members.DeclareLostAsync(name);
+        return Results.NoContent();
+    }
+
+    private static async Task<IResult> AcceptLossAsync(string? slots, SlotMover mover)
+    {
+        await mover.Members.AcceptLossAsync(SlotSet.Parse(slots ?? ""));
+        return Results.NoContent();
+    }
+
+    private static async Task<IResult> AnswerAsync(HttpContext context, SlotMover mover, ShardMonitor monitor)
     {
         var body = await HttpMemory.Of(context).ReadBodyAsync(context, copies: 2, isAdmitted: true);
         await Task.Yield(); // A page is read from the disk.
         var request = ShardRequest.Parser.ParseFrom(body.Span);
-        if (request.Type == ShardRequest.Types.Kind.Exchange)
-        {
-            router.OnAnnounced(SlotMap.Parse(request.Map.Span)); // The answers can end in another order.
-        }
-
+        monitor.OnRequest(request); // The answers can end in another order.
         return Results.Bytes((await mover.HandleAsync(request)).ToByteArray());
     }
 

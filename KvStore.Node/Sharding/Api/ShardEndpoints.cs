@@ -30,7 +30,6 @@ internal static class ShardEndpoints
     // The read is linearizable, because another shard may copy the map, and no failover may then take it back.
     private static async Task<IResult> DescribeAsync(
         ShardRouter router,
-        ShardMonitor monitor,
         MoveContext moves,
         SlotMover mover,
         ReadExecutor reads,
@@ -52,26 +51,27 @@ internal static class ShardEndpoints
             status.ClusterId,
             map?.Id,
             SetupReport.Describe(map?.Ranges ?? router.Options.InitialSlots),
-            monitor.Polls.ToDictionary(poll => poll.Address.Name, poll => poll.Info?.ClusterId),
+            moves.Peers,
             status.NodeId,
             addresses.GetPeerUrl(),
             keyCount,
             statistics.Rates.Calls,
-            router.Problem is { } problem ? $"{problem} {moves.Problem}".TrimEnd() : null,
+            router.Problem is { } problem ? router.Setup.Problem ?? moves.Problem ?? problem : null,
             [.. status.Peers.Where(peer => peer.State != NodeCondition.Healthy).Select(peer => peer.NodeId)])
         {
             Address = router.Options.Find(router.Options.Name)!.Entry,
+            IsConverted = moves.Replica.Store.State.Visible.Catalog.AllowsSharding,
             Members = [.. map?.Shards ?? []],
             Bytes = moves.Replica.Store.State
                 .GetTotals([.. Enumerable.Range(0, DatabaseCatalog.DatabaseCount)]).SizeBytes,
             Move = MoveEndpoints.Describe(map?.Move, mover, moves),
             CancelReason = map?.CancelReason is { Length: > 0 } reason ? reason : null,
-            MapBase64 = map is null ? null : moves.Share(map).ToByteArray(),
+            MapBase64 = map?.ToBytes().ToByteArray(),
         });
 
         void Read(Transaction txn)
         {
-            map = txn.Catalog.Slots;
+            map = txn.Catalog.Slots?.AsStoredBy(moves.ClusterId);
             keyCount = 0;
             for (var database = 0; database < DatabaseCatalog.DatabaseCount; database++)
             {

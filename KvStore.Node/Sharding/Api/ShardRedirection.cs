@@ -7,13 +7,14 @@ namespace KvStore.Node.Sharding;
 /// <summary>Sends an HTTP client to the shard that owns its key, as <c>MOVED</c> does a Redis client.</summary>
 internal static class ShardRedirection
 {
-    /// <summary>Holds a request while the slot of its key is being handed over to this shard.</summary>
+    /// <summary>Holds a request until it is known whether this shard owns the slot of its key.</summary>
     /// <exception cref="OperationCanceledException">The client has left.</exception>
     public static async ValueTask WaitForHandoverAsync(this HttpContext context, byte[] key)
     {
-        if (context.RequestServices.GetService<ShardRouter>() is { IsHandingOver: true } router)
+        if (context.RequestServices.GetService<ShardRouter>() is { IsHoldingRequests: true } router)
         {
             var stopping = context.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
+            await router.FirstCheck.WaitAsync(context.RequestAborted);
             await router.WaitForHandoverAsync(HashSlot.Of(key)).WaitAsync(stopping).WaitAsync(context.RequestAborted)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             context.RequestAborted.ThrowIfCancellationRequested();

@@ -53,6 +53,7 @@ internal static class ShardServices
                 provider.GetRequiredService<ILogger<SlotMover>>())
             {
                 Throttle = provider.GetRequiredService<MoveThrottle>(),
+                Address = options.Sharding.Find(options.Sharding.Name)!.Entry,
                 ConfiguredShards = [.. options.Sharding.Shards.Select(shard => shard.Name)],
                 HasBackups = backups is not null,
                 HasBackedUp = index => backups?.HasBackedUp(index) != false,
@@ -60,7 +61,12 @@ internal static class ShardServices
         });
         services.AddSingleton<SlotMover>();
         services.AddHostedService<MoveService>();
-        services.AddSingleton<ShardMonitor>();
+        services.AddSingleton(provider => new ShardMonitor(
+            provider.GetRequiredService<ShardRouter>(),
+            provider.GetRequiredService<SlotMover>().Members,
+            provider.GetRequiredService<MoveContext>(),
+            provider.GetRequiredService<ShardClient>().GetShardAsync,
+            provider.GetRequiredService<ILogger<ShardMonitor>>()));
         services.AddHostedService(provider => provider.GetRequiredService<ShardMonitor>());
         services.AddSingleton<MessageForwarder>();
         services.AddHostedService(provider => provider.GetRequiredService<MessageForwarder>());
@@ -85,6 +91,7 @@ internal static class ShardServices
             return;
         }
 
+        services.GetRequiredService<BackupService>().Agent?.MayBackUp = () => router.HasCurrentData;
         app.UseLateRedirection(router);
         app.MapShardEndpoints(admin);
         admin.MapMoveEndpoints();

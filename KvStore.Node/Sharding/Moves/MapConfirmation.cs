@@ -2,169 +2,178 @@ using KvStore.Storage;
 
 namespace KvStore.Node.Sharding;
 
-/// <summary>Finds out which slots a new or restored shard owns, before it serves any.</summary>
+/// <summary>Finds out which slots a shard owns when it is new or restored, or when another has been lost.</summary>
 /// <remarks>
-/// The shards' backups end at different moments, so a slot that was moving can have two <i>claims</i>: a shard that
-/// owns it, or one that has handed it over and still has its rows. A shard that is serving keeps its slots. Among the
-/// others, the higher epoch wins. Only a slot without a claim goes by the hints.
+/// First, all members must record the same incarnations, which cuts the replaced ones off from every move. Only then
+/// does each act on the <see cref="SlotClaims"/>. See "Lost and restored shards" in docs/partitioning.md.
 /// </remarks>
 internal sealed class MapConfirmation(MoveContext context)
 {
-    /// <summary>Returns a map with the owners on which all shards will agree.</summary>
-    /// <param name="own">An unconfirmed map, whose only move can be a handover.</param>
-    /// <param name="others">The maps of all other shards at one moment.</param>
-    public static SlotMap Reconcile(SlotMap own, IReadOnlyList<SlotMap> others)
-    {
-        SlotMap[] all = [own with { ConfirmedBy = "" }, .. others];
-
-        // A handover ends at the bounds of a range, because its epoch is new.
-        var bounds = all.SelectMany(map => map.Ranges).Select(range => range.First).ToHashSet();
-        SlotRange? owner = null;
-        var map = own.Assign(slot => owner = bounds.Contains(slot) ? FindOwner(all, slot) : owner!);
-        var lost = new SlotSet(slot => !own.IsCopy && own.Owns(slot) && !map.Owns(slot));
-        var deletion = lost.Count == 0
-            ? null
-            : new SlotMove("", own.Self, Target: "", lost, Epoch: 0, MovePhase.Deleting);
-        return map.WithMembers(others.SelectMany(other => other.Members)) with { Move = own.Move ?? deletion };
-    }
-
-    /// <summary>Takes the next step toward a confirmed map.</summary>
+    /// <summary>Takes the next step.</summary>
+    /// <param name="map">The committed map, which has an interrupted move or none.</param>
+    /// <exception cref="MoveException">The shard has to wait for another, or for the operator.</exception>
     public async Task RunAsync(SlotMap map, CancellationToken cancellationToken)
     {
-        // Between two answers a slot can move, and seem to have no claim. Two equal rounds rule that out.
-        var others = await CollectAsync(map, cancellationToken);
-        var again = await CollectAsync(map, cancellationToken);
-        if (!others.SelectMany(other => other.Ranges).SequenceEqual(again.SelectMany(other => other.Ranges)))
+        if (map.IsConfirmed && !map.MemberNames.Contains(map.Self))
         {
+            // It was removed when all slots had other owners, which no longer ask for its claims.
+            var deletion = map.Move is { } move ? move with { Phase = MovePhase.Deleting } : null;
+            await CommitAsync(map, map with { Move = deletion, AcceptedLoss = null });
             return;
         }
 
-        // The logs have diverged from those that a copy refers to. A source that has handed over offers again.
-        var confirmed = Reconcile(map.Move is { Phase: MovePhase.HandedOver } ? map : map with { Move = null }, others);
-        if (map.Move is { IsImport: true } move
-            && (move.SourceIndex == 0 || move.Slots.Where(confirmed.Owns).Count == 0))
+        var survey = await ShardSurvey.RunAsync(context, map, cancellationToken);
+        if (map.IsCopy && survey.Cluster.MemberNames.Except(map.MemberNames).Any())
         {
-            await context.ReplaceAsync(move, move with { Phase = MovePhase.Deleting });
+            // A shard that was added after this one had copied the map has no other address here.
+            await CommitAsync(map, map with { Members = survey.Cluster.Members });
             return;
         }
 
-        if (confirmed.FindMember(map.Self) is { IsRemoved: true } && confirmed.HasSlots(map.Self))
+        var claims = new SlotClaims([map, .. survey.Others]);
+        if ((survey.FindError() ?? FindObjection(map, survey, claims)) is { } problem)
         {
-            throw new MoveException(
-                $"{map.Self} has slots, but was removed later. Restore all shards to the same time.");
+            throw new MoveException(problem);
         }
 
-        // A whole copy is kept if no shard has anything better.
-        var deletion = map.Move is { IsImport: true } kept ? kept with { Phase = MovePhase.Deleting } : null;
-        confirmed = confirmed with
+        if (!map.IsConfirmed && WithIncarnations(map, survey) is var announced && announced != map)
         {
-            ConfirmedBy = context.ClusterId,
-            IsCopy = false,
-            Move = confirmed.Move ?? deletion,
-        };
-        await ConfirmAsync(map, confirmed, others, cancellationToken);
+            // A restore of this shard alone must not bring back the users that have been deleted since.
+            var settings = map is { OwnIncarnation: null, IsCopy: false }
+                ? await ReadSettingsAsync(map, survey, cancellationToken)
+                : null;
+            await CommitAsync(map, announced, settings is null ? null : txn => txn.ImportUsers(settings));
+        }
+        else if (survey.Others.Exists(other => other.AcceptedLoss?.Overlaps(map.AcceptedLoss) == true))
+        {
+            // Two operators have given the same slots to different shards. At least one of those sees that.
+            await CommitAsync(map, map with { AcceptedLoss = SlotSet.Empty });
+        }
+        else if (FindDisagreement(map, survey) is { } disagreement)
+        {
+            throw new MoveException(disagreement);
+        }
+        else if (HasSameClaims(survey, await ShardSurvey.RunAsync(context, map, cancellationToken)))
+        {
+            await SettleAsync(map, claims.Settle(map), survey, cancellationToken);
+        }
     }
 
-    private async Task ConfirmAsync(
-        SlotMap map, SlotMap confirmed, List<SlotMap> others, CancellationToken cancellationToken)
+    // This comes before a successor makes itself known, so its predecessor can still return.
+    private static string? FindObjection(SlotMap map, ShardSurvey survey, SlotClaims claims)
     {
-        var request = new ShardRequest { Type = ShardRequest.Types.Kind.Settings };
-        var settings =
-            map.IsCopy && others.Find(other => !other.IsCopy && confirmed.Shards.Contains(other.Self)) is { } example
-                ? (await context.SendAsync(example.Self, map, request, cancellationToken)).Settings
-                : null;
-        if (!map.IsCopy)
+        if (!survey.Cluster.MemberNames.Contains(map.Self))
         {
-            // They may lead to the cluster whose backups these were.
-            confirmed = confirmed with
+            return $"{map.Self} is no member of the cluster that the other shards form, and they have all slots. To "
+                + "add it, move its data directories away, start it empty, and run kvstore shard add.";
+        }
+
+        var hasHadKeys = survey.Others.Exists(other => !other.IsCopy && other.HasSlots(map.Self));
+        if (map is { IsCopy: true, OwnIncarnation: null, AcceptedLoss: null } && hasHadKeys)
+        {
+            return $"{map.Self} has started without its data. Start it on its data directories, or restore its "
+                + $"backup. If there is neither, run kvstore shard recover {map.Self}.";
+        }
+
+        var lost = survey.Cluster.Members.FirstOrDefault(member => member.IsLost && map.HasSlots(member.Name));
+        var name = survey.Others.Append(map).FirstOrDefault(other => other.IsCopy)?.Self
+            ?? survey.Others.Prepend(map).FirstOrDefault(other => !other.IsConfirmed)?.Self
+            ?? lost?.Name;
+        return claims.Unclaimed.Count == 0
+            ? null
+            : $"No shard has the keys of the slots {claims.Unclaimed}. Restore a point that has them. If there is "
+                + $"none, run kvstore shard recover {name ?? map.Self}.";
+    }
+
+    private static string? FindDisagreement(SlotMap map, ShardSurvey survey)
+    {
+        if (survey.Others.Find(other => other is { IsConfirmed: false, OwnIncarnation: null }) is { } waiting)
+        {
+            return $"{waiting.Self} is new or restored, and not ready. kvstore status shows why.";
+        }
+
+        if (survey.Others.Find(other => !other.HasMembersOf(map)) is { } unaware)
+        {
+            return $"{unaware.Self} has yet to record the same shards as {map.Self}. If that lasts, upgrade and start "
+                + "all of its nodes, and run any interrupted kvstore shard command again.";
+        }
+
+        var first = map.MemberNames.First();
+        return map.IsConfirmed || survey.Survivor is not null || first == map.Self
+            ? null
+            : $"All shards have been restored, and {first} starts first.";
+    }
+
+    // Between two answers a slot can move, and seem to have no owner. Two equal rounds rule that out.
+    private static bool HasSameClaims(ShardSurvey first, ShardSurvey second)
+    {
+        return first.Others.Select(WithoutProgress).SequenceEqual(second.Others.Select(WithoutProgress));
+
+        static SlotMap WithoutProgress(SlotMap map) =>
+            map.Move is { IsImport: true, IsInterrupted: false } ? map with { Move = null } : map;
+    }
+
+    // The survivors learn of a successor from its map. Shards that are restored together learn of each other here.
+    private SlotMap WithIncarnations(SlotMap map, ShardSurvey survey)
+    {
+        var successors = survey.Others.Append(map).Select(other => other.OwnIncarnation).OfType<ShardMember>();
+        var merged = (map with { Members = survey.Cluster.Members }).WithMembers(successors);
+        if (merged.OwnIncarnation is not null)
+        {
+            return merged;
+        }
+
+        // A copy that only one outdated address leads to must not replace the shard that the others use.
+        return survey.Misdirected is { } other
+            ? throw new MoveException(
+                $"{other} has yet to find these nodes at its address for {map.Self}. If they are to be the new "
+                + $"{map.Self}, put their address in SHARDS on the nodes of {other}, and finish any upgrade there.")
+            : merged.WithMembers(merged.FindMember(map.Self)!.CreateSuccessor(map.ClusterId, context.Address));
+    }
+
+    private async Task SettleAsync(
+        SlotMap map, SlotMap settled, ShardSurvey survey, CancellationToken cancellationToken)
+    {
+        if (!map.IsConfirmed)
+        {
+            settled = settled with
             {
-                Members = [.. confirmed.Members.Select(member => member with { Address = "" })],
+                ConfirmedBy = map.ClusterId,
+                PendingFor = "",
+                IsCopy = false,
+                Generations = survey.Survivor?.Generations ?? [.. survey.Cluster.Generations, map.ClusterId],
+
+                // The address of a removed shard may lead to the cluster whose backups these were.
+                Members = [.. map.Members.Select(m => m.IsRemoved && !map.IsCopy ? m with { Address = "" } : m)],
             };
         }
 
-        await context.ExecuteAsync((txn, current) =>
-        {
-            txn.PutSlots(current == map ? confirmed : throw MoveException.Conflict("The slot map has changed."));
-            if (settings is not null)
-            {
-                txn.ImportSettings(settings);
-            }
-        });
-        var ranges = confirmed.GetRanges(map.Self);
+        var settings = map.IsCopy ? await ReadSettingsAsync(map, survey, cancellationToken) : null;
+        await CommitAsync(map, settled, settings is null ? null : txn => txn.ImportSettings(settings));
+        var ranges = settled.GetRanges(map.Self);
         context.Log.SlotsOwned(map.Self, ranges);
-        if (!map.IsCopy && new SlotSet(slot => confirmed.Owns(slot) && !map.Owns(slot)) is { Count: > 0 } gained)
+        if (map.AcceptedLoss?.Where(settled.Owns) is { Count: > 0 } empty)
         {
-            context.Log.SlotsWithoutData(gained);
+            context.Log.SlotsWithoutData(empty);
         }
+
+        await context.AnnounceAsync(settled, settled.MemberNames, cancellationToken);
     }
 
-    private static SlotRange FindOwner(SlotMap[] all, int slot)
+    // Without a survivor, a restored shard keeps its own, and an empty one takes those of a restored one.
+    private async Task<ShardSettings?> ReadSettingsAsync(
+        SlotMap map, ShardSurvey survey, CancellationToken cancellationToken)
     {
-        var self = all[0].Self;
-        var ordered = all.OrderBy(map => map.Find(slot).Shard, StringComparer.Ordinal).ToList();
-        var latest = ordered.Select(map => map.Find(slot)).MaxBy(range => range.Epoch)!;
-        var winner = ordered.Where(HasClaim)
-            .MaxBy(map => (map.Owns(slot) && map.ConfirmedBy != "", map.Find(slot).Epoch, map.Owns(slot)));
-        if (winner is { Move: { } handover } && !winner.Owns(slot))
-        {
-            // The target has yet to import the slot, which it does only for an epoch that is new to it.
-            return handover.Target == self
-                ? latest with { Shard = winner.Self, Epoch = handover.Epoch - 1 }
-                : latest with { Shard = handover.Target, Epoch = handover.Epoch };
-        }
-
-        var range = winner?.Find(slot) ?? latest;
-        var isDisputed = all.Any(map => map.Find(slot).Epoch >= range.Epoch && map.GetOwner(slot) != self);
-        return range.Shard == self ? range with { Epoch = latest.Epoch + (isDisputed ? 1 : 0) } : range;
-
-        // A handover no longer counts once its target has had the slot.
-        bool HasClaim(SlotMap map) => !map.IsCopy && (map.Owns(slot)
-            || (map.Move is { Phase: MovePhase.HandedOver } move
-                && move.Slots.Contains(slot)
-                && !all.Any(to =>
-                    to.Self == move.Target && to.ConfirmedBy != "" && to.Find(slot).Epoch >= move.Epoch)));
+        var request = new ShardRequest { Type = ShardRequest.Types.Kind.Settings };
+        return (survey.Survivor ?? survey.Others.Find(other => map.IsCopy && !other.IsCopy)) is { } example
+            ? (await context.SendAsync(example.Self, map, request, cancellationToken)).Settings
+            : null;
     }
 
-    // The answers can name shards that have been added or removed since.
-    private async Task<List<SlotMap>> CollectAsync(SlotMap map, CancellationToken cancellationToken)
-    {
-        var others = new List<SlotMap>();
-        var errors = new Dictionary<string, string?>();
-        while (GetShards().FirstOrDefault(name => !errors.ContainsKey(name)) is { } shard)
+    private Task<SlotMap?> CommitAsync(SlotMap expected, SlotMap next, Action<Transaction>? alsoWrite = null) =>
+        context.ExecuteAsync((txn, map) =>
         {
-            try
-            {
-                var response = await context.SendAsync(shard, map, new ShardRequest(), cancellationToken);
-                var isTwin = shard == map.Self && response.ClusterId != context.ClusterId;
-                errors[shard] = isTwin ? $"The address of {shard} leads to other nodes. Correct SHARDS." : null;
-                if (shard != map.Self && !response.Map.IsEmpty)
-                {
-                    others.Add(SlotMap.Parse(response.Map.Span));
-                }
-            }
-            catch (MoveException e)
-            {
-                errors[shard] = e.Message;
-            }
-        }
-
-        // A shard that was added after this one had copied the map has no other address here.
-        var members = others.Where(other => other.ConfirmedBy != "").SelectMany(other => other.Members).ToList();
-        if (map.IsCopy && map.WithMembers(members) != map)
-        {
-            await context.UpdateAsync(current => current == map ? map.WithMembers(members) : current);
-            throw MoveException.Conflict("The shards of the cluster have changed.");
-        }
-
-        return GetShards().Select(shard => errors[shard]).FirstOrDefault(error => error is not null) is { } first
-            ? throw new MoveException(first)
-            : others;
-
-        IEnumerable<string> GetShards()
-        {
-            var known = map.WithMembers(others.SelectMany(other => other.Members));
-            var removed = known.Members.Where(member => member.IsRemoved).Select(member => member.Name);
-            return known.Shards.Concat(map.IsCopy ? [] : context.ConfiguredShards).Except(removed).Union([map.Self]);
-        }
-    }
+            txn.PutSlots(map == expected ? next : throw MoveException.Conflict("The slot map has changed."));
+            alsoWrite?.Invoke(txn);
+        });
 }

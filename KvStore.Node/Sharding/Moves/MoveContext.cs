@@ -38,6 +38,9 @@ internal sealed record MoveContext(
     /// </summary>
     public long MaxClockSkewMs { get; init; } = 1_000;
 
+    /// <summary>This shard's entry in this node's <c>SHARDS</c>.</summary>
+    public string Address { get; init; } = "";
+
     /// <summary>The names in this node's <c>SHARDS</c>.</summary>
     public IReadOnlyList<string> ConfiguredShards { get; init; } = [];
 
@@ -66,8 +69,11 @@ internal sealed record MoveContext(
         ? Time.GetElapsedTime(takeover.StartedAt)
         : TimeSpan.Zero;
 
+    /// <summary>By name, the ID of the replication group that has last answered at each shard's address.</summary>
+    public IReadOnlyDictionary<string, string?> Peers { get; set; } = new Dictionary<string, string?>();
+
     /// <summary>The slot map of the log tail, which need not be committed.</summary>
-    public SlotMap? LatestMap => Replica.Store.State.LogTail.Catalog.Slots;
+    public SlotMap? LatestMap => Replica.Store.State.LogTail.Catalog.Slots?.AsStoredBy(ClusterId);
 
     public string ClusterId => Replica.Store.Log.HardState.ClusterId;
 
@@ -82,14 +88,10 @@ internal sealed record MoveContext(
                 .SetTag("kvstore.move.slots", move.Slots.ToString())
             : null;
 
-    /// <summary>Encodes a map for another shard, which can then tell whether it is confirmed.</summary>
-    public ByteString Share(SlotMap map) =>
-        (map.ConfirmedBy == ClusterId ? map : map with { ConfirmedBy = "" }).ToBytes();
-
     /// <param name="map">This shard's committed map.</param>
     public Task<ShardResponse> SendAsync(
         string shard, SlotMap map, ShardRequest request, CancellationToken cancellationToken) =>
-        Send(new ShardRequest(request) { Receiver = shard, Map = Share(map) }, cancellationToken);
+        Send(new ShardRequest(request) { Receiver = shard, Map = map.ToBytes() }, cancellationToken);
 
     /// <summary>Tells other shards of a committed map now, because some clients follow only one redirection.</summary>
     public Task AnnounceAsync(SlotMap map, IEnumerable<string> shards, CancellationToken cancellationToken) =>
@@ -140,7 +142,10 @@ internal sealed record MoveContext(
     /// <returns>The committed map afterwards.</returns>
     public async Task<SlotMap> StepAsync(SlotMove expected, Action<Transaction, SlotMap> step) =>
         (await ExecuteAsync((txn, map) =>
-            step(txn, map.Move == expected ? map : throw MoveException.Conflict("The move has changed."))))!;
+        {
+            var isCurrent = map.Move == expected && !map.IsReplaced;
+            step(txn, isCurrent ? map : throw MoveException.Conflict("The move has changed."));
+        }))!;
 
     /// <summary>Replaces or ends a move, like <see cref="StepAsync"/>.</summary>
     public Task<SlotMap> ReplaceAsync(SlotMove expected, SlotMove? next) =>
@@ -182,7 +187,12 @@ internal sealed record MoveContext(
             {
                 if (txn.ReadSlots() is { } current)
                 {
-                    execute(txn, current);
+                    execute(txn, current.AsStoredBy(ClusterId));
+                }
+
+                if (txn.Catalog.Slots?.RequiredFormat > txn.Source.Format)
+                {
+                    throw new MoveException($"Upgrade and start all nodes of {Shard} first, or remove the lost ones.");
                 }
             }
             catch (MoveException e)
@@ -191,15 +201,16 @@ internal sealed record MoveContext(
                 refusal = e;
             }
 
-            map = txn.Catalog.Slots;
+            map = txn.Catalog.Slots?.AsStoredBy(ClusterId);
         }
     }
 
     /// <summary>Opens a snapshot of some slots, with all that is committed. Call it on the loop.</summary>
     /// <param name="move">A move that the snapshot has to reflect.</param>
-    public SlotSnapshot OpenSnapshot(SlotMove move, SlotSet slots) => GetCommittedCatalog().Slots?.Move == move
-        ? new(Replica.Store.State.OpenView(Replica.Raft.ApplicableIndex, prefixOnly: true, nowMs: 0), slots)
-        : throw new MoveException($"{Shard} is catching up with its log.");
+    public SlotSnapshot OpenSnapshot(SlotMove move, SlotSet slots) =>
+        GetCommittedCatalog().Slots?.AsStoredBy(ClusterId).Move == move
+            ? new(Replica.Store.State.OpenView(Replica.Raft.ApplicableIndex, prefixOnly: true, nowMs: 0), slots)
+            : throw new MoveException($"{Shard} is catching up with its log.");
 
     /// <summary>Returns the catalog as of the last entry that is committed and visible. Call it on the loop.</summary>
     public DatabaseCatalog GetCommittedCatalog()

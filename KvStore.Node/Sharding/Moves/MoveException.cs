@@ -1,3 +1,5 @@
+using KvStore.Storage;
+
 namespace KvStore.Node.Sharding;
 
 /// <summary>A step of a move has failed, or its outcome is unknown. The message tells an operator why.</summary>
@@ -13,4 +15,13 @@ internal sealed class MoveException(string message) : Exception(message)
     public bool ExceedsSizeLimit { get; init; }
 
     public static MoveException Conflict(string message) => new(message) { IsConflict = true };
+
+    /// <summary>Refuses a request of a move from a replaced shard, or one that is meant for a predecessor.</summary>
+    public static void ThrowUnlessPeers(SlotMap? own, SlotMap sender)
+    {
+        if (own?.IsPeerOf(sender) != true)
+        {
+            throw new MoveException("One of the two shards is new, restored or replaced. See kvstore status.");
+        }
+    }
 }

@@ -20,6 +20,6 @@ internal static partial class MoveLog
     [LoggerMessage(4906, LogLevel.Information, "Waiting to assign or move slots. {Problem}")]
     public static partial void MoveWaiting(this ILogger logger, string problem);
 
-    [LoggerMessage(4907, LogLevel.Warning, "The slots {Slots} came here after the restored point, and may lack keys")]
+    [LoggerMessage(4907, LogLevel.Warning, "Serving the slots {Slots}, whose loss the operator has accepted")]
     public static partial void SlotsWithoutData(this ILogger logger, SlotSet slots);
 }

@@ -27,10 +27,14 @@ internal sealed class SlotImporter(MoveContext context)
 
     private (string MoveId, int Count) _copies; // Those that this node has started.
 
+    private bool IsImporting => context.Replica.Status.IsLeader
+        && context.LatestMap is { IsReplaced: false, Move: { IsImport: true, IsInterrupted: false } };
+
     /// <summary>Logs the intent to import slots, unless this shard has them or cannot take them. Thread-safe.</summary>
-    /// <param name="offered">The source's record of the move.</param>
-    public async Task<ShardResponse> HandleOfferAsync(SlotMove offered, ShardRequest request)
+    /// <param name="source">The source's map, which has the export.</param>
+    public async Task<ShardResponse> HandleOfferAsync(SlotMap source, ShardRequest request)
     {
+        var offered = source.Move!;
         var shortage = offered.IsHandover
             ? null
             : await context.Loop.QueryAsync(replica => RoomCheck.FindShortage(replica, offered, request));
@@ -38,10 +42,11 @@ internal sealed class SlotImporter(MoveContext context)
         var catalogIndex = 0L;
         await context.ExecuteAsync((txn, map) =>
         {
+            MoveException.ThrowUnlessPeers(map, source);
             catalogIndex = txn.Catalog.Index;
             response = map.Move is { IsImport: true } move && move.Id == offered.Id
                 ? new ShardResponse { Reason = context.Problem ?? "" }
-                : Accept(txn, map, offered, shortage);
+                : Accept(txn, map.WithHintsOf(source), offered, shortage);
         });
 
         // Otherwise a restore could find the rows deleted there, and not yet owned here.
@@ -290,7 +295,7 @@ internal sealed class SlotImporter(MoveContext context)
                 context.Problem = null;
                 return result;
             }
-            catch (MoveException e) when (!e.IsConflict && context.Replica.Status.IsLeader)
+            catch (MoveException e) when (!e.IsConflict && IsImporting)
             {
                 context.Problem = e.Message;
                 var isFull = e.ExceedsSizeLimit || (e.IsOutOfSpace && retries >= MaxRetriesAtQuota);

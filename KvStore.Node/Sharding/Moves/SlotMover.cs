@@ -13,9 +13,11 @@ internal sealed class SlotMover(MoveContext context)
 
     public SlotExporter Exporter { get; } = new(context);
 
+    public MemberChanges Members { get; } = new(context);
+
     private bool HasWork => context.Replica.Status.IsLeader
-        && context.LatestMap is { } map
-        && (map.Move is not null || map.ConfirmedBy != context.ClusterId);
+        && context.LatestMap is { IsReplaced: false } map
+        && (map.Move is not null || map.AcceptedLoss is not null || !map.IsConfirmed);
 
     /// <summary>Runs until it is canceled. The replication loop must run until the task completes.</summary>
     public async Task RunAsync(CancellationToken cancellationToken)
@@ -72,17 +74,20 @@ internal sealed class SlotMover(MoveContext context)
                 $"The address leads to {context.Shard}, or to another cluster. Correct SHARDS.");
         }
 
+        if (request.Type is Kind.Offer or Kind.Pull or Kind.Cancel)
+        {
+            MoveException.ThrowUnlessPeers(own, sender);
+        }
+
         var response = (request.Type, sender.Move) switch
         {
             (Kind.Exchange, _) => await ExchangeAsync(sender),
             (Kind.Settings, _) => await ReadSettingsAsync(),
-            _ when own?.ConfirmedBy != context.ClusterId =>
-                throw new MoveException($"{context.Shard} has yet to hear from all other shards."),
-            (Kind.Offer, { IsExport: true } move) => await _importer.HandleOfferAsync(move, request),
+            (Kind.Offer, { IsExport: true }) => await _importer.HandleOfferAsync(sender, request),
             (Kind.Pull, { IsImport: true } move) => await Exporter.HandlePullAsync(move, request),
             (Kind.Cancel, { } move) => new ShardResponse
             {
-                IsHandedOver = !await Exporter.CancelAsync(move.Id, request.Reason) && own.Move?.Id == move.Id,
+                IsHandedOver = !await Exporter.CancelAsync(move.Id, request.Reason) && own!.Move?.Id == move.Id,
             },
             _ => throw MoveException.Conflict("The request is unknown. Upgrade all shards to the same release."),
         };
@@ -90,83 +95,18 @@ internal sealed class SlotMover(MoveContext context)
         return response;
     }
 
-    /// <summary>Logs what another shard's committed map adds to this one's, if anything.</summary>
-    public async Task LearnAsync(SlotMap other, CancellationToken cancellationToken)
-    {
-        if (context.LatestMap is not { } own || !Trusts(own))
-        {
-            return;
-        }
-
-        if (own.Learn(other) != own || own.IsOutdatedBy(other))
-        {
-            await context.ExecuteAsync(Learn);
-        }
-
-        // It may have been restored to a time when this shard was no member, and would then never ask.
-        if (other.IsOutdatedBy(own)
-            && !other.Shards.Contains(own.Self)
-            && await context.ReadMapAsync() is { } committed)
-        {
-            await context.SendAsync(other.Self, committed, new ShardRequest(), cancellationToken);
-        }
-
-        bool Trusts(SlotMap map) =>
-            map.Id == other.Id && map.ConfirmedBy == context.ClusterId && other.ConfirmedBy != "";
-
-        void Learn(Transaction txn, SlotMap map)
-        {
-            var learned = Trusts(map) ? map.Learn(other) : map;
-            var isBack = learned.FindMember(map.Self) is { IsRemoved: false } self
-                && self.Version > map.FindMember(map.Self)?.Version
-                && !map.HasSlots(map.Self);
-            learned = isBack && map.Move is not null ? map : learned; // It first ends the move from its earlier life.
-            txn.PutSlots(map.IsOutdatedBy(other) ? learned with { ConfirmedBy = "" } : learned);
-            if (isBack && map.Move is null)
-            {
-                txn.Rejoin();
-            }
-        }
-    }
-
-    /// <summary>Adds a shard to the members or removes it, and tells the other shards.</summary>
-    /// <param name="address">Its entry in <c>SHARDS</c>; null to remove it.</param>
-    public async Task SetMemberAsync(string name, string? address, CancellationToken cancellationToken)
-    {
-        var changed = await context.UpdateAsync(map =>
-        {
-            var isInUse = map.HasSlots(name) || map.Move?.Source == name || map.Move?.Target == name;
-            var old = map.FindMember(name) ?? new ShardMember(name, "");
-            if (map.Shards.Contains(name) != (address is null))
-            {
-                return map;
-            }
-
-            if (address is not null && name == map.Self)
-            {
-                throw MoveException.Conflict("Ask a shard that is a member.");
-            }
-
-            if (address is null && isInUse)
-            {
-                throw MoveException.Conflict($"{name} has slots, or takes part in a move. Run kvstore shard remove.");
-            }
-
-            return map.WithMembers(new ShardMember(name, address ?? old.Address, old.Version + 1, address is null));
-        });
-        await context.AnnounceAsync(changed, changed.Shards, cancellationToken);
-    }
-
     private async Task TakeStepAsync(CancellationToken cancellationToken)
     {
         switch (await context.ReadMapAsync())
         {
+            case { IsReplaced: true }:
+                break;
             case { Move: { Phase: MovePhase.Deleting } move } map:
                 context.Problem = null;
                 await context.DeleteForeignKeysAsync(map, cancellationToken);
                 await context.ReplaceAsync(move, next: null);
                 break;
-            case { } map when map.ConfirmedBy != context.ClusterId:
+            case { } map when map.Move?.IsInterrupted ?? (!map.IsConfirmed || map.AcceptedLoss is not null):
                 await new MapConfirmation(context).RunAsync(map, cancellationToken);
                 break;
             case { Move.IsExport: true } map:
@@ -186,12 +126,17 @@ internal sealed class SlotMover(MoveContext context)
 
     private async Task<ShardResponse> ExchangeAsync(SlotMap sender)
     {
-        await LearnAsync(sender, CancellationToken.None);
+        if (context.LatestMap?.IsPeerOf(sender) == true)
+        {
+            await Members.LearnAsync(sender);
+        }
+
         var map = await context.ReadMapAsync();
         return new ShardResponse
         {
-            Map = map is null ? ByteString.Empty : context.Share(map),
+            Map = map?.ToBytes() ?? ByteString.Empty,
             ClusterId = context.ClusterId,
+            FoundClusterId = context.Peers.GetValueOrDefault(sender.Self) ?? "",
         };
     }
 

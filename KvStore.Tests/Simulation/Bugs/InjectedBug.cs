@@ -387,4 +387,29 @@ public enum InjectedBug
     /// <summary>Idempotency keys stay behind when their slot moves.</summary>
     [Mutation("if (rows.Idempotency.Count > 0[[ && !BUG]] &&")]
     IdempotencyKeysStay,
+
+    /// <summary>A restore of all shards starts no generation, so a shard that it left behind can win later.</summary>
+    [Mutation("Generations = [[BUG ? map.Generations : ]]survey.Survivor?.Generations")]
+    RestoreKeepsGeneration,
+
+    /// <summary>A shard goes on serving beside those of a later generation.</summary>
+    [Mutation("if (own.Id != other.Id[[ || (BUG && !own.HasGenerationOf(other))]] || !own.IsConfirmed")]
+    IgnoresGeneration,
+
+    /// <summary>A shard goes on serving beside its successor.</summary>
+    [Mutation("if (other.Supersedes(own)[[ && !(BUG && own.HasGenerationOf(other))]])")]
+    IgnoresIncarnation,
+
+    /// <summary>An empty shard whose settings name no other takes all slots.</summary>
+    [Mutation("if ([[!BUG && ]]options is { Shards.Count: 1, HasExplicitSlots: false }")]
+    EmptyShardClaimsAll,
+
+    /// <summary>An empty replacement tells the target of its predecessor's move that the move is canceled.</summary>
+    [Mutation("if (own?.IsPeerOf(sender) != true[[ && !(BUG && sender.Move!.IsImport)]])")]
+    SuccessorAnswersPull,
+
+    /// <summary>An empty replacement serves the slots of its predecessor unasked.</summary>
+    [Mutation("AcceptedLoss: null } && hasHadKeys[[ && !BUG]])")]
+    [Mutation("(!map.IsCopy || map.HasInitialSlots[[ || BUG]])")]
+    ServesEmptySlots,
 }

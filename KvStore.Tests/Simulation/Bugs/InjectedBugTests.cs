@@ -96,7 +96,11 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
     };
 
     public static TheoryData<InjectedBug> Bugs =>
-        [.. Enum.GetValues<InjectedBug>().Except([InjectedBug.None, .. ShardSimulationTests.Violations.Keys])];
+    [
+        .. Enum.GetValues<InjectedBug>()
+            .Except([InjectedBug.None, .. ShardSimulationTests.Violations.Keys])
+            .Except(DisasterSimulationTests.Violations.Keys),
+    ];
 
     [Theory]
     [MemberData(nameof(Bugs))]

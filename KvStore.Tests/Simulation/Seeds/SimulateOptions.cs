@@ -14,6 +14,7 @@ internal sealed class SimulateOptions
           --with NAME      Skips the seeds that do not enable this fault or workload. Can be repeated.
           --classic        Runs six nodes under a fixed mix of faults and workloads, to compare speed.
           --shards         Runs two or three small shards, between which slots keep moving.
+          --disasters      Runs such shards while they are lost, restored and replaced, and old ones return.
           --bug NAME       Injects a bug into the product.
           --keep-going     Continues after a failure.
           --no-shrink      Reports a failure without reducing it to its essential faults.
@@ -65,11 +66,13 @@ internal sealed class SimulateOptions
     public static string Format(SimulationPlan plan, InjectedBug bug)
     {
         var complete = plan.IsClassic ? SimulationPlan.CreateClassic(plan.Seed)
+            : plan.HasDisasters ? plan
             : plan.ShardCount > 1 ? SimulationPlan.CreateSharded(plan.Seed)
             : SimulationPlan.Create(plan.Seed);
         var numbers = plan.Schedule.Count == 0 ? "none" : string.Join(',', plan.Schedule.Select(fault => fault.Number));
         return $"--seed {plan.Seed} --seeds 1"
             + (plan.IsClassic ? " --classic" : plan.ShardCount > 1 ? " --shards" : "")
+            + (plan.HasDisasters ? " --disasters" : "")
             + (bug == InjectedBug.None ? "" : $" --bug {bug}")
             + (plan.Schedule.Count == complete.Schedule.Count ? "" : $" --faults {numbers}")
             + (plan.Timing == 0 ? "" : $" --timing {plan.Timing}");
@@ -140,6 +143,9 @@ internal sealed class SimulateOptions
                 break;
             case "--shards":
                 _createPlan = SimulationPlan.CreateSharded;
+                break;
+            case "--disasters":
+                _createPlan = SimulationPlan.CreateDisasters;
                 break;
             case "--bug":
                 Bug = FindName<InjectedBug>(NextValue())

@@ -1,5 +1,4 @@
 using Google.Protobuf;
-using KvStore.Node.Sharding;
 using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
@@ -13,7 +12,6 @@ internal sealed class ShardOracle
     private readonly List<World> _shards;
     private readonly Dictionary<int, World> _owners = [];
     private readonly Dictionary<int, Handover> _handovers = [];
-    private readonly List<(TimeSpan Time, SlotMap Map)> _history = [];
 
     public ShardOracle(List<World> shards)
     {
@@ -26,46 +24,6 @@ internal sealed class ShardOracle
         _shards.Select(shard => shard.Oracle.CommittedState.Catalog.Slots?.Move)
             .OfType<SlotMove>().FirstOrDefault()?.ToString()
         ?? (_owners.Count < Slots.Length ? "a slot has no owner" : null);
-
-    /// <summary>Restores the maps to random moments, and checks that each slot then has or gets one owner.</summary>
-    public void CheckRestore()
-    {
-        var world = _shards[0];
-        var time = _history[world.Random.Next(_history.Count)].Time;
-        var spreadMs = world.Pick(1_000, 5_000, 60_000);
-        var maps = _shards.ConvertAll(shard => Restore(shard.Shard, time + world.PickDuration(spreadMs)))
-            .OfType<SlotMap>()
-            .ToArray();
-        world.Random.Shuffle(maps);
-        for (var i = 0; i < maps.Length; i++)
-        {
-            var own = maps[i].Move?.Phase == MovePhase.HandedOver ? maps[i] : maps[i] with { Move = null };
-            var others = maps.Where(map => map.Self != own.Self).ToList();
-            maps[i] = MapConfirmation.Reconcile(own, others) with { ConfirmedBy = "restored", IsCopy = false };
-        }
-
-        foreach (var slot in maps.Length == _shards.Count ? Slots : [])
-        {
-            var incoming =
-                from map in maps
-                where map.Move is { Phase: MovePhase.HandedOver } move && move.Slots.Contains(slot)
-                let target = maps.Single(other => other.Self == map.Move!.Target)
-                where target.Find(slot).Epoch < map.Move!.Epoch && !target.Owns(slot)
-                select target;
-            if (maps.Where(map => map.Owns(slot)).Concat(incoming).Count() is not 1 and var count)
-            {
-                var states = maps.Select(map =>
-                    $"{map.Self}: {map.GetOwner(slot)} in {map.Find(slot).Epoch}, {map.Move}");
-                world.Oracle.Fail(
-                    $"Single Owner: after a restore, slot {slot} has {count}. {string.Join("; ", states)}");
-            }
-        }
-
-        SlotMap? Restore(string shard, TimeSpan at) =>
-            _history.FindLast(item => item.Map.Self == shard && item.Time <= at).Map is { } map
-                ? map with { ConfirmedBy = "" }
-                : null;
-    }
 
     private static bool Serves(ExpectedState state, int slot) =>
         state.Catalog.Slots is { IsCopy: false } map && map.Owns(slot);
@@ -114,9 +72,8 @@ internal sealed class ShardOracle
             }
         }
 
-        if (after.Catalog != before.Catalog && after.Catalog.Slots is { } map)
+        if (after.Catalog != before.Catalog && after.Catalog.Slots is not null)
         {
-            _history.Add((shard.Time.Now, map));
             var shiftMs = before.Catalog.Slots?.Move?.TimeShiftMs ?? 0;
             Array.ForEach(Slots, slot => CheckOwner(shard, entry, after, slot, shiftMs));
         }

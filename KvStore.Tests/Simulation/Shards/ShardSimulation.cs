@@ -14,14 +14,11 @@ internal sealed class ShardSimulation(List<World> shards)
     // Further pages earn no time, so that a snapshot without an end times out.
     private const int MaxPages = 2_000;
 
-    private static readonly TimeSpan AttachInterval = TimeSpan.FromMilliseconds(250);
-    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
     private static readonly TimeSpan LivenessWorkloadDuration = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan MoveTimeout = TimeSpan.FromMinutes(10);
 
     private readonly World _world = shards[0];
-    private readonly Dictionary<Machine, Process> _processes = [];
-    private readonly List<Task> _running = [];
+    private readonly ShardNetwork _network = new(shards[0]);
 
     // A page can be as small as one row here, and each waits for the target's simulated lag. This is the most that one
     // copy can have waited during WaitForMoves. It is no sum, so a copy that keeps starting over still times out.
@@ -109,7 +106,6 @@ internal sealed class ShardSimulation(List<World> shards)
         WaitForMoves("Convergence: without faults", FindUnfinished);
         shards.ForEach(Simulation.HealAndConverge);
         clients.CheckCounters();
-        oracle.CheckRestore();
 
         string? FindUnfinished() => oracle.FindUnfinished() ?? clients.FindUnfinished();
     }
@@ -154,123 +150,45 @@ internal sealed class ShardSimulation(List<World> shards)
         }
     }
 
-    // A process is recognized by its replica, which also changes when a node reopens its store.
     private void AttachMovers()
     {
-        _running.Find(task => task.IsFaulted)?.GetAwaiter().GetResult();
-        _running.RemoveAll(task => task.IsCompleted);
         foreach (var shard in shards)
         {
-            foreach (var machine in shard.Machines)
-            {
-                if (machine.Replica is { } replica && replica != _processes.GetValueOrDefault(machine)?.Replica)
-                {
-                    _processes[machine] = StartProcess(shard, machine, replica);
-                }
-            }
-
+            _network.Attach(shard, (machine, replica, tasks) => StartProcess(shard, machine, replica, tasks));
             if (shard.Leader is { Replica.Store.State.LogTail.Catalog.Slots: null, PendingWriteCount: < 3 } leader)
             {
                 AssignSlots(shard, leader);
             }
         }
 
-        _world.Time.Schedule(AttachInterval, AttachMovers);
+        _world.Time.Schedule(ShardNetwork.AttachInterval, AttachMovers);
     }
 
-    // A third shard starts without slots.
+    // A third shard starts without slots. DisasterSimulation covers how shards get their maps.
     private void AssignSlots(World shard, Machine leader)
     {
         SlotRange[] halves = [new(0, 8_191, "shard1"), new(8_192, 16_383, "shard2")];
-        var map = new SlotMap("map", shard.Shard, halves) { IsCopy = true }
+        var map = new SlotMap("map", shard.Shard, halves) { ConfirmedBy = leader.Replica!.Raft.ClusterId }
             .WithMembers(shards.Select(member => new ShardMember(member.Shard, "")));
         leader.Propose(new PendingCommand([], arrivedAt: 0) { Execute = txn => txn.TryAssignSlots(map) }, _ => { });
     }
 
-    private Process StartProcess(World shard, Machine machine, Replica replica)
+    private ShardProcess StartProcess(World shard, Machine machine, Replica replica, SimulatedTasks tasks)
     {
-        var tasks = new SimulatedTasks(shard.Time, () => machine.Replica == replica);
         var context = new MoveContext(
             shard.Shard, replica, shard.Options.Limits, Send, (_, _) => { }, tasks, shard.Random, machine)
         {
             MaxClockSkewMs = _world.Pick(100, 1_000, 20_000), // A low one makes moves shift the expiry times.
             HasBackedUp = index => shard.Backups?.GetAgent(machine.Name).HasBackedUp(index) != false,
         };
-        var process = new Process(replica, new SlotMover(context), context.Throttle, tasks);
-        tasks.Schedule(TimeSpan.Zero, () => _running.Add(process.Mover.RunAsync(CancellationToken.None)));
-        return process;
+        return new ShardProcess(context, new SlotMover(context), tasks);
 
         Task<ShardResponse> Send(ShardRequest request, CancellationToken cancellationToken)
         {
             var lagMs = replica.Raft.Settings?.MaxDelayMs ?? 0L;
             _copyLagMs = Math.Max(_copyLagMs, Math.Min(request.Page, MaxPages) * lagMs);
-            return SendAsync(request);
+            return _network.SendAsync(() => shards.Single(other => other.Shard == request.Receiver), request);
         }
-    }
-
-    // A deposed leader can still get the request.
-    private void RunOnLeader(World shard, Func<SlotMover, Task> run, Action? onFailed = null)
-    {
-        var leaders = shard.Machines.FindAll(machine => machine.IsLeader && _processes.ContainsKey(machine));
-        if (leaders is [])
-        {
-            onFailed?.Invoke();
-            return;
-        }
-
-        var process = _processes[leaders[_world.Random.Next(leaders.Count)]];
-        if (_world.OneIn(100))
-        {
-            process.Throttle.OnRequest();
-        }
-
-        process.Tasks.Schedule(TimeSpan.Zero, () => _running.Add(RunAsync()));
-
-        async Task RunAsync()
-        {
-            try
-            {
-                await run(process.Mover);
-            }
-            catch (Exception e) when (e is MoveException or StorageException)
-            {
-                onFailed?.Invoke();
-            }
-        }
-    }
-
-    private Task<ShardResponse> SendAsync(ShardRequest request)
-    {
-        var completion = new TaskCompletionSource<ShardResponse>();
-        var receiver = shards.Single(shard => shard.Shard == request.Receiver);
-        Transmit(() => RunOnLeader(receiver, HandleAsync, Fail));
-        _world.Time.Schedule(RequestTimeout, Fail);
-        return completion.Task;
-
-        async Task HandleAsync(SlotMover mover)
-        {
-            request.IsFallingBehind |= _world.OneIn(8);
-            if (_world.OneIn(8))
-            {
-                request.MaxHandoverBytes = 1;
-            }
-
-            var response = await mover.HandleAsync(request);
-            _world.Count($"shard {request.Type} {response.Status}");
-            Transmit(() => completion.TrySetResult(response));
-        }
-
-        void Transmit(Action deliver)
-        {
-            var isLost = !_world.AreFaultsOver && _world.OneIn(30);
-            _world.Time.Schedule(_world.PickDuration(maxMs: 20), isLost ? Fail : deliver);
-            if (!_world.AreFaultsOver && _world.OneIn(30))
-            {
-                _world.Time.Schedule(_world.PickDuration(maxMs: 10_000), deliver);
-            }
-        }
-
-        void Fail() => _ = completion.Task.IsCompleted || completion.TrySetException(new MoveException("No answer."));
     }
 
     private void Operate()
@@ -282,20 +200,7 @@ internal sealed class ShardSimulation(List<World> shards)
 
         var source = _world.Pick<World>([.. shards]);
         var target = _world.Pick<World>([.. shards.Except([source])]);
-        var map = source.Oracle.CommittedState.Catalog.Slots;
-        if (map?.Move is { } move && _world.OneIn(8))
-        {
-            RunOnLeader(source, mover => mover.Exporter.CancelAsync(move.Id, "By the operator."));
-        }
-        else if (map is { Move: null })
-        {
-            var quarters = _world.Random.Next(1, 16);
-            var slots = new SlotSet(slot => (quarters >> (slot >> 12) & 1) != 0 && map.Owns(slot));
-            RunOnLeader(source, mover => mover.Exporter.StartAsync(target.Shard, slots, traceParent: ""));
-        }
-
+        _network.MoveOrCancel(source, target.Shard);
         _world.Time.Schedule(_world.PickDuration(maxMs: 5_000), Operate);
     }
-
-    private sealed record Process(Replica Replica, SlotMover Mover, MoveThrottle Throttle, SimulatedTasks Tasks);
 }

@@ -28,6 +28,9 @@ public sealed record ShardInfo(
     /// <summary>The shard's own entry in its <c>SHARDS</c>.</summary>
     public string Address { get; init; } = "";
 
+    /// <summary>Whether <c>kvstore shard convert</c> has let this cluster become the first shard.</summary>
+    public bool IsConverted { get; init; }
+
     /// <summary>The names of the cluster's shards, with or without slots; none until this one has joined.</summary>
     public IReadOnlyList<string> Members { get; init; } = [];
 

@@ -27,8 +27,10 @@ public sealed class ShardRebalancer(
 
     /// <summary>Returns the moves that a run would make, and changes nothing.</summary>
     /// <exception cref="NodeException">A shard does not answer, or cannot be added.</exception>
-    public Task<List<PlannedMove>> PlanAsync(CancellationToken cancellationToken) =>
-        RetryAsync(async () => PlannedMove.Plan(await PollAsync(cancellationToken), Remaining), 0, cancellationToken);
+    public Task<List<PlannedMove>> PlanAsync(CancellationToken cancellationToken) => RetryAsync(
+        async () => PlannedMove.Plan(await PollAsync(isPlanning: true, cancellationToken), Remaining),
+        progress: 0,
+        cancellationToken);
 
     /// <summary>Makes all changes, through failovers of any shard.</summary>
     /// <exception cref="NodeException">A shard stays down, or a move is refused or canceled.</exception>
@@ -46,7 +48,7 @@ public sealed class ShardRebalancer(
         // Returns whether all is done.
         async Task<bool> TakeStepAsync()
         {
-            var infos = await PollAsync(cancellationToken);
+            var infos = await PollAsync(isPlanning: false, cancellationToken);
             await AddMembersAsync(infos, cancellationToken);
             var sourcesFirst = infos.OrderBy(info => info.Move?.Source != info.Name);
             if (sourcesFirst.FirstOrDefault(info => info.Move is not null) is { Move: { } move })
@@ -122,7 +124,7 @@ public sealed class ShardRebalancer(
         }
     }
 
-    private async Task<List<ShardInfo>> PollAsync(CancellationToken cancellationToken)
+    private async Task<List<ShardInfo>> PollAsync(bool isPlanning, CancellationToken cancellationToken)
     {
         var infos = new List<ShardInfo>();
         foreach (var (name, url) in shards.OrderBy(shard => leaving.Contains(shard.Key)))
@@ -135,6 +137,15 @@ public sealed class ShardRebalancer(
                 when (leaving.Contains(name) && infos.Sum(info => PlannedMove.ListSlots(info).Count) == SlotCount)
             {
                 continue; // A shard without slots can be removed while it is down.
+            }
+            catch (NodeException e) when (e.IsTransient)
+            {
+                var message = $"{name} does not answer. {e.Message} If it is lost for good, run kvstore shard recover "
+                    + $"{name}.";
+
+                // A primary endpoint stays up through a failover, so there is nothing to wait for.
+                var isGone = e.InnerException is HttpRequestException && isPlanning && leaving.Contains(name);
+                throw isGone ? Refuse(message) : new NodeException(message, e);
             }
 
             if (infos[^1].Name != name || infos.Select(info => info.MapId).OfType<string>().Distinct().Count() > 1)

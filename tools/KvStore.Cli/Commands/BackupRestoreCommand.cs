@@ -1,6 +1,7 @@
 using System.CommandLine;
 using KvStore.Backup;
 using KvStore.Cli.Infrastructure;
+using KvStore.Cli.Restore;
 using KvStore.Storage;
 
 namespace KvStore.Cli.Commands;
@@ -27,7 +28,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
             stopping the cluster, run 'kvstore backup restore-keys' instead.
 
             With the BACKUP_URL of a cluster that has shards, it creates one directory for
-            each shard below --data.
+            each shard below --data. --cluster then takes IDs separated by commas.
 
             Examples:
               kvstore backup restore --time 2026-03-01T09:30:00Z --data data/leader
@@ -40,56 +41,87 @@ internal sealed class BackupRestoreCommand : BackupCommand
         RejectTogether(_time, _index);
     }
 
+    private string[] ClusterIds => ClusterId?.Split(',', StringSplitOptions.TrimEntries) ?? [];
+
     protected override async Task<ExitCode> ExecuteAsync(IBackupTarget target, CancellationToken cancellationToken)
     {
         var directory = Parsed.GetRequiredValue(_dataDirectory);
         var point = new RestorePoint(Parsed.GetValue(_time), Parsed.GetValue(_index), ClusterId);
         var catalog = await BackupCatalog.LoadAsync(target, cancellationToken);
-        if (ClusterId is null && await HasShardsAtAsync(catalog, point, cancellationToken))
+        var isUnshardedChosen = catalog.Histories.Any(history => history.ClusterId == ClusterId);
+        if (!isUnshardedChosen && await HasShardsAtAsync(catalog, point, cancellationToken))
         {
             var shards = await RestoreShardsAsync(catalog, point, directory, cancellationToken);
+            var nextStep = RestoreDirectory.NextStep.Replace("this", "its shard's");
             WriteResult(
                 new { Shards = shards.Select(shard => shard.Json) },
-                [.. shards.Select(shard => shard.Text), RestoreDirectory.NextStep.Replace("this", "its shard's")]);
+                [.. shards.Select(shard => shard.Text), nextStep, RestoreDirectory.DescribeFencing("all shards")]);
             return ExitCode.Success;
         }
 
         WarnOfShards(catalog);
 
-        // On Kubernetes, each shard restores itself to the same time.
-        point = Context.IsOnShard && ClusterId is null ? FindShardPoint(target.Location, catalog, point) : point;
-        var restored = await RestoreAsync(target, catalog, point, directory, ThrowIfOtherShards, cancellationToken);
+        // On Kubernetes, each shard restores itself with the same options.
+        if (Context.IsOnShard
+            && point.Index is null
+            && FindBackups(target.Location) is { } backups
+            && (ClusterId is null || backups.IsChosen))
+        {
+            point = GetPoint(backups, point);
+        }
+
+        if (point is { IsLatest: true, ClusterId: null })
+        {
+            // After the loss of all disks, the most recent cluster may be an empty one that started by itself.
+            WarnOfOtherClusters(catalog.GetHistories(clusterId: null));
+        }
+
+        var restored = await RestoreAsync(target, point, directory, CheckShard, cancellationToken);
         if (restored.Slots is { } slots)
         {
-            Context.WriteWarnings($"This is only {slots.Self}. To restore all shards, leave its name out of --url.");
+            Context.WriteWarnings(
+                $"{RestoreDirectory.DescribeSingleShard(slots.Self)} To restore all, leave its name out of --url.");
         }
 
         WriteResult(restored.Json, restored.Text, RestoreDirectory.NextStep);
         return ExitCode.Success;
+
+        ShardBackups? FindBackups(string name) => ShardBackups.Find(name, catalog, point.Time, ClusterIds);
+
+        void CheckShard(SlotMap? map)
+        {
+            ThrowIfOtherShards(map);
+            if (map is not null && point is { IsLatest: true, ClusterId: null })
+            {
+                FindBackups(map.Self)?.ThrowIfAmbiguous();
+            }
+        }
     }
 
-    private static List<string> FindRemoved(List<Restored> shards) =>
-    [
-        .. shards.SelectMany(shard => shard.Slots?.Members ?? [])
-            .GroupBy(member => member.Name)
-            .Where(records => records.MaxBy(member => (member.Version, member.IsRemoved))!.IsRemoved)
-            .Select(records => records.Key),
-    ];
-
-    private static void ThrowIfIncomplete(List<Restored> shards, List<string> removed)
+    // Returns one of the maps, with the members that all of them have together; null if there is none.
+    private static SlotMap? MergeMembers(List<Restored> shards)
     {
-        // A shard that was just being added has no map yet.
         var maps = shards.Select(shard => shard.Slots).OfType<SlotMap>().ToList();
-        var missing = maps.SelectMany(map => map.Ranges).Select(range => range.Shard)
-            .Except(maps.Select(map => map.Self).Concat(removed))
-            .ToList();
-        if (missing is not [] || maps.DistinctBy(map => map.Id).Count() != 1)
+        return maps.FirstOrDefault()?.WithMembers(maps.SelectMany(map => map.Members));
+    }
+
+    private static void ThrowIfIncomplete(List<Restored> shards, SlotMap cluster)
+    {
+        var maps = shards.Select(shard => shard.Slots).OfType<SlotMap>().ToList();
+        var missing = cluster.MemberNames.Except(maps.Select(map => map.Self)).ToList();
+        if (missing is not [] && new SlotClaims(maps.Select(map => map.AsStoredBy("restored"))).Unclaimed.Count > 0)
         {
             throw new CliException(
-                (missing is [_, ..]
-                    ? $"The backups lack {string.Join(", ", missing)} of this cluster at that point. "
-                    : "At that point, the folders are not all shards of one cluster. ")
-                + "Choose another time, or restore each shard with its name at the end of --url.");
+                $"The backups lack {string.Join(", ", missing)} of this cluster at that point. Choose another time. "
+                + "Or restore each other shard with its name at the end of --url, and run kvstore shard recover.");
+        }
+
+        if (maps.Find(map => map.Id != cluster.Id || !map.HasGenerationOf(cluster)) is { } other)
+        {
+            throw new CliException(
+                $"At that point, the backups of {cluster.Self} and {other.Self} come from different clusters or "
+                + "restores. Choose another time, or pass the IDs that belong together with --cluster. kvstore backup "
+                + "list shows them.");
         }
     }
 
@@ -119,46 +151,69 @@ internal sealed class BackupRestoreCommand : BackupCommand
                 "Each shard has a log of its own. Use --time, or add the name of one shard to the end of --url.");
         }
 
+        // The incarnation that began last knows the members of its time. The other folders are of shards that had been
+        // removed, or that an earlier restore has left behind.
+        var unused = await FindBackupsAsync(root, point, cancellationToken);
         return await RestoreDirectory.FillAsync(directory, async () =>
         {
             var shards = new List<Restored>();
-            foreach (var shard in root.Shards)
+            while (unused.Find(next => MergeMembers(shards)?.MemberNames.Contains(next.Name) != false) is { } backups)
             {
-                using var target = Context.CreateBackupTarget($"{root.Location}/{shard}");
-                var catalog = await BackupCatalog.LoadAsync(target, cancellationToken);
-                var timeMs = point.Time?.ToUnixTimeMilliseconds() ?? long.MaxValue;
-                var isLastChance = shards is [] && shard == root.Shards[^1]; // Its error names the available times.
-                if (!isLastChance
-                    && catalog.Histories.SelectMany(history => history.Ranges).All(range => range.FirstTimeMs > timeMs))
-                {
-                    Context.WriteWarnings($"{shard} is left out, because it has no backup of {point}.");
-                    continue;
-                }
-
-                var path = Path.Combine(directory, shard);
-                var shardPoint = FindShardPoint(shard, catalog, point);
-                shards.Add(await RestoreAsync(target, catalog, shardPoint, path, check: null, cancellationToken));
+                unused.Remove(backups);
+                using var target = Context.CreateBackupTarget($"{root.Location}/{backups.Name}");
+                var path = Path.Combine(directory, backups.Name);
+                shards.Add(await RestoreAsync(target, GetPoint(backups, point), path, check: null, cancellationToken));
             }
 
-            var removed = FindRemoved(shards);
-            var emptied = shards.FindAll(shard =>
-                shard.Slots is { } map && removed.Contains(map.Self) && !map.HasSlots(map.Self));
-            foreach (var shard in emptied)
+            var cluster = MergeMembers(shards)
+                ?? throw new CliException($"At {point}, the shards had no slots yet. Choose a later time.");
+            foreach (var shard in shards.FindAll(shard => !cluster.MemberNames.Contains(shard.Slots?.Self)))
             {
-                Directory.Delete(Path.Combine(directory, shard.Slots!.Self), recursive: true);
+                Directory.Delete(shard.Directory, recursive: true);
                 shards.Remove(shard);
             }
 
-            ThrowIfIncomplete(shards, removed);
-            ThrowIfOtherShards(shards[0].Slots);
-            return shards;
+            ThrowIfIncomplete(shards, cluster);
+            ThrowIfOtherShards(cluster);
+            Context.WriteWarnings(
+                from name in root.Shards.Union(cluster.MemberNames).Except(shards.Select(shard => shard.Slots!.Self))
+                select cluster.MemberNames.Contains(name)
+                    ? $"{name} has no backup of {point}, but the others have all slots. Start it empty."
+                    : $"{name} is left out, because it was no member at {point}. Stop it, and delete it from SHARDS.");
+            return shards.OrderBy(shard => shard.Directory, StringComparer.Ordinal).ToList();
         });
+    }
+
+    // Returns those that the operator has chosen first, and then those that began last.
+    private async Task<List<ShardBackups>> FindBackupsAsync(
+        BackupCatalog root, RestorePoint point, CancellationToken cancellationToken)
+    {
+        var found = new List<ShardBackups>();
+        foreach (var shard in root.Shards)
+        {
+            using var target = Context.CreateBackupTarget($"{root.Location}/{shard}");
+            var catalog = await BackupCatalog.LoadAsync(target, cancellationToken);
+            if (ShardBackups.Find(shard, catalog, point.Time, ClusterIds) is { } backups)
+            {
+                found.Add(backups);
+            }
+            else if (found is [] && shard == root.Shards[^1])
+            {
+                catalog.Locate(point with { ClusterId = null }); // Its error names the available times.
+            }
+        }
+
+        return ClusterIds.Except(found.Select(backups => backups.History.ClusterId)).FirstOrDefault() is { } unknown
+            ? throw new CliException(
+                $"Cluster {unknown} has no backups of {point}. Pass at most one ID for each shard, from kvstore backup "
+                + "list with the shard's name at the end of --url.")
+            : [.. found.OrderByDescending(backups => (backups.IsChosen, backups.History.Ranges[0].FirstTimeMs))];
     }
 
     // With too few shards, the cluster would start, and refuse a part of the keys.
     private void ThrowIfOtherShards(SlotMap? map)
     {
-        var names = map?.Shards.ToHashSet();
+        var names = map?.MemberNames.ToHashSet();
         if (Context.IsOnShard && names?.IsSubsetOf(Context.ShardNames) == false)
         {
             throw new CliException(
@@ -167,35 +222,32 @@ internal sealed class BackupRestoreCommand : BackupCommand
         }
     }
 
-    // A shard that was idle has archived nothing since its last write.
-    private RestorePoint FindShardPoint(string shard, BackupCatalog catalog, RestorePoint point)
+    private RestorePoint GetPoint(ShardBackups backups, RestorePoint wanted)
     {
-        var timeMs = point.Time?.ToUnixTimeMilliseconds();
-        var history = catalog.Histories.LastOrDefault(
-            history => history.Ranges is [var first, ..] && first.FirstTimeMs <= timeMs);
-        if (history is null || timeMs <= history.Ranges[^1].LastTimeMs)
+        backups.ThrowIfAmbiguous();
+        if (backups is { IsChosen: false, Count: > 1 })
         {
-            return point;
+            Context.WriteWarnings(
+                $"{backups.Name} has backups of {backups.Count} clusters. Using the one that began last. 'kvstore "
+                + "backup list' shows the others, and --cluster chooses one.");
         }
 
-        Context.WriteWarnings($"The backups of {shard} end before {point}. Restoring their last write.");
-        return new RestorePoint(ClusterId: history.ClusterId);
+        var point = backups.GetPoint(wanted.Time);
+        if (point.Time != wanted.Time)
+        {
+            Context.WriteWarnings($"The backups of {backups.Name} end before {wanted}. Restoring their last write.");
+        }
+
+        return point;
     }
 
     private async Task<Restored> RestoreAsync(
         IBackupTarget target,
-        BackupCatalog catalog,
         RestorePoint point,
         string directory,
         Action<SlotMap?>? check,
         CancellationToken cancellationToken)
     {
-        if (point is { IsLatest: true, ClusterId: null })
-        {
-            // After the loss of all disks, the most recent cluster may be an empty one that started by itself.
-            WarnOfOtherClusters(catalog.GetHistories(clusterId: null));
-        }
-
         var (result, keyCount, slots) = await RestoreDirectory.CreateAsync(directory, async store =>
         {
             using var progress = new BackupProgressReporter(Context, "restored");
@@ -220,8 +272,8 @@ internal sealed class BackupRestoreCommand : BackupCommand
         };
         var keys = FormatKeys(keyCount);
         var text = $"Restored {keys} of cluster {result.ClusterId} at index {result.Index} ({time}) to {directory}.";
-        return new Restored(json, text, slots);
+        return new Restored(directory, json, text, slots);
     }
 
-    private sealed record Restored(object Json, string Text, SlotMap? Slots);
+    private sealed record Restored(string Directory, object Json, string Text, SlotMap? Slots);
 }

@@ -10,6 +10,16 @@ internal static class RestoreDirectory
     public const string NextStep =
         "Start the first node in NODES on this directory, and every other node on an empty one.";
 
+    /// <summary>Says what only the operator can do for shards that are replaced.</summary>
+    public static string DescribeFencing(string shards) =>
+        $"The old nodes of {shards} must stay stopped. If they start, and reach no shard that knows of this change, "
+        + "they accept writes that the cluster will never have.";
+
+    /// <summary>Says how a shard that is restored by itself finds the others.</summary>
+    public static string DescribeSingleShard(string shard) =>
+        $"This is only {shard}. Its SHARDS must list all shards, also those that were added after this point, or it "
+        + $"may go on without them and their keys. {DescribeFencing(shard)}";
+
     public static Option<string> CreateOption() => new("--data")
     {
         Description = "The DATA_DIR to create. It must be empty or not exist.",

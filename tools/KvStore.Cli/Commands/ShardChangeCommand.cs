@@ -134,9 +134,12 @@ internal sealed class ShardChangeCommand : ClusterCommand
         try
         {
             var info = await WaitForShardAsync(client, url, cancellationToken);
-            if (info is { MapId: null, Keys: > 0 })
+            var hasSlots = info.MapId is not null && info.Slots.Any(range => range.Shard == info.Name);
+            if ((info.MapId is null || !shards.ContainsKey(info.Name)) && (info.Keys > 0 || hasSlots))
             {
-                throw new CliException($"{info.Name} has keys. A new shard needs empty data directories.");
+                throw new CliException(
+                    $"{info.Name} has keys or slots. A new shard needs empty data directories, so move the old ones "
+                    + $"away. {info.Problem}".TrimEnd());
             }
 
             if (!shards.TryAdd(info.Name, url)

@@ -16,10 +16,14 @@ internal sealed class ShardCommand : ClusterCommand
 {
     private readonly Argument<string[]>? _command;
 
+    private readonly Option<string[]> _skipped =
+        new("--skip") { Description = "Leave out a shard that is down. Can be repeated.", HelpName = "name" };
+
     private ShardCommand(string name, string description, CliContext context, Argument<string[]>? command)
         : base(name, description, context)
     {
         _command = command;
+        AddOptions(_skipped);
         ExitCodes[ExitCode.Success] = "All shards have the same users, functions and settings.";
         ExitCodes[ExitCode.Failure] = "A shard is unreachable, or the secret is wrong.";
         ExitCodes[ExitCode.ProblemsFound] = command is null ? "They differ." : "They differ, or the command failed.";
@@ -155,7 +159,14 @@ internal sealed class ShardCommand : ClusterCommand
         var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader();
         var shards = await FindShardsAsync(client, leader, cancellationToken)
             ?? throw new CliException("The cluster has no shards. Send the command with any Redis client.");
-        foreach (var (name, shard) in shards)
+        var skipped = Parsed.GetValue(_skipped) ?? [];
+        if (shards.TrueForAll(shard => skipped.Contains(shard.Name)))
+        {
+            throw new CliException("Nothing was sent, because --skip names every shard.");
+        }
+
+        Context.WriteWarnings(skipped.Select(name => $"{name} is left out. When it is back, run the command again."));
+        foreach (var (name, shard) in shards.Where(shard => !skipped.Contains(shard.Name)))
         {
             try
             {
@@ -163,7 +174,10 @@ internal sealed class ShardCommand : ClusterCommand
             }
             catch (Exception e) when (e is NodeException or CliException or IOException)
             {
-                throw new CliException($"Nothing was sent, because {name} is not available. {e.Message}", e);
+                throw new CliException(
+                    $"Nothing was sent, because {name} is not available. {e.Message} To go on without it, pass "
+                    + $"--skip {name}.",
+                    e);
             }
         }
     }

@@ -38,7 +38,13 @@ internal sealed class SnapshotRestoreCommand : LeafCommand
         var index = await RestoreDirectory.CreateAsync(directory, async store =>
         {
             using var file = BackupFile.Open(path);
-            return (await new BackupRestorer(file, new RestorePoint(), store).RunAsync(cancellationToken)).Index;
+            var restored = await new BackupRestorer(file, new RestorePoint(), store).RunAsync(cancellationToken);
+            if (store.State.LogTail.Catalog.Slots is { } slots)
+            {
+                Context.WriteWarnings(RestoreDirectory.DescribeSingleShard(slots.Self));
+            }
+
+            return restored.Index;
         });
         var json = new { File = path, DataDirectory = directory, Index = index };
         WriteResult(json, $"Restored {path} at index {index} to {directory}.", RestoreDirectory.NextStep);

@@ -75,8 +75,8 @@ volumeMounts:
 {{- if gt (list $restore.time $index $restore.snapshotFile | compact | len) 1 -}}
   {{- fail "Set only one of restore.time, restore.index and restore.snapshotFile." -}}
 {{- end -}}
-{{- if and .Shard (or $index $restore.cluster $restore.snapshotFile) -}}
-  {{- fail "restore.index, restore.cluster and restore.snapshotFile concern one shard. With shards, use restore.time or none." -}}
+{{- if and .Shard (or $index $restore.snapshotFile) -}}
+  {{- fail "restore.index and restore.snapshotFile concern one shard. With shards, use restore.time or none." -}}
 {{- end -}}
 {{- if $restore.snapshotFile -}}
   {{- list "snapshot" "restore" $restore.snapshotFile | toJson -}}

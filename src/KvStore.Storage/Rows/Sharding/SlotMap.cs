@@ -28,12 +28,50 @@ public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ra
     /// <summary>Whether this is a new store's copy of another shard's map, and so only a hint.</summary>
     public bool IsCopy { get; init; }
 
-    /// <summary>The names of the shards that belong to the cluster.</summary>
-    public IEnumerable<string> Shards => Members.Where(member => !member.IsRemoved).Select(member => member.Name)
-        .Union(Ranges.Select(range => range.Shard));
+    /// <summary>The ID of the replication group that has yet to confirm this map; empty once it has.</summary>
+    public string PendingFor { get; init; } = "";
+
+    /// <summary>An ID for each restore of all shards that has led to this map, the earliest first.</summary>
+    public IReadOnlyList<string> Generations { get; init; } = [];
+
+    /// <summary>Whether this shard has learned of its successor. It then keeps its keys, but owns no slot.</summary>
+    public bool IsReplaced { get; init; }
+
+    /// <summary>
+    /// The slots that the operator lets this shard serve empty, if no shard has their keys. An empty set only lets it
+    /// replace its predecessor. Null if the operator has accepted nothing, or once the shard has acted on it.
+    /// </summary>
+    public SlotSet? AcceptedLoss { get; init; }
+
+    /// <summary>Whether the map is confirmed. Call <see cref="ShardIdentity.AsStoredBy"/> on a stored one.</summary>
+    public bool IsConfirmed => ConfirmedBy != "";
+
+    /// <summary>The ID of the replication group whose map this is.</summary>
+    public string ClusterId => IsConfirmed ? ConfirmedBy : PendingFor;
+
+    /// <summary>This shard's record among the members; null unless it names this replication group.</summary>
+    public ShardMember? OwnIncarnation =>
+        FindMember(Self) is { ClusterId: not "" } member && member.ClusterId == ClusterId ? member : null;
+
+    /// <summary>Whether this is a shard of a new cluster, whose slots have never had keys.</summary>
+    public bool HasInitialSlots => IsCopy && OwnIncarnation is { Incarnation: 0, Version: 1 };
+
+    /// <summary>The names of the members that have not been removed, in order.</summary>
+    public IEnumerable<string> MemberNames => Members.Where(member => !member.IsRemoved).Select(member => member.Name);
+
+    /// <summary>The <see cref="MemberNames"/>, and those of other shards whose slots have no known owner yet.</summary>
+    public IEnumerable<string> Shards => MemberNames.Union(Ranges.Select(range => range.Shard));
 
     /// <summary>Whether the store may have keys that it does not own, which no client may see.</summary>
-    public bool HasForeignKeys => Move is { Phase: not MovePhase.Exporting };
+    public bool HasForeignKeys => IsReplaced || Move is { Phase: not MovePhase.Exporting };
+
+    /// <summary>The oldest data format whose nodes would not misread the map.</summary>
+    public int RequiredFormat => IsReplaced
+        || Generations.Count > 0
+        || Move is { IsInterrupted: true } or { TimeShiftMs: not 0 }
+        || Members.Any(member => member.Incarnation > 0)
+            ? FormatVersions.ShardIdentity
+            : FormatVersions.Sharding;
 
     /// <summary>Decodes the result of <see cref="ToBytes"/>.</summary>
     /// <exception cref="FormatException">The bytes are no valid map.</exception>
@@ -98,7 +136,7 @@ public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ra
     public string GetOwner(int slot) => Find(slot).Shard;
 
     /// <summary>Returns whether a slot is this shard's.</summary>
-    public bool Owns(int slot) => GetOwner(slot) == Self;
+    public bool Owns(int slot) => !IsReplaced && GetOwner(slot) == Self;
 
     /// <summary>Returns a shard's ranges. Neighbors are joined, and then have the higher epoch.</summary>
     public List<SlotRange> GetRanges(string shard)
@@ -123,11 +161,12 @@ public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ra
     public bool HasSlots(string shard) => Ranges.Any(range => range.Shard == shard);
 
     /// <summary>Returns a map in which each slot has the shard and epoch of the range that a function picks.</summary>
-    public SlotMap Assign(Func<int, SlotRange> getOwner)
+    /// <param name="parts">The function is called only at the bounds of these and of the map's ranges.</param>
+    public SlotMap Assign(IEnumerable<SlotRange> parts, Func<int, SlotRange> getOwner)
     {
         var ranges = new List<SlotRange>();
         var current = getOwner(0) with { First = 0 };
-        for (var slot = 1; slot < HashSlot.Count; slot++)
+        foreach (var slot in SlotRange.GetBounds(Ranges.Concat(parts)))
         {
             var next = getOwner(slot);
             if (next.Epoch != current.Epoch || next.Shard != current.Shard)
@@ -144,7 +183,7 @@ public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ra
     public SlotMap Assign(SlotMove move)
     {
         var target = new SlotRange(0, 0, move.Target, move.Epoch);
-        return Assign(slot => move.Slots.Contains(slot) ? target : Find(slot));
+        return Assign(move.Slots.Ranges, slot => move.Slots.Contains(slot) ? target : Find(slot));
     }
 
     /// <summary>Returns a map with the later record of each member.</summary>
@@ -153,20 +192,26 @@ public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ra
         Members =
         [
             .. Members.Concat(members)
-                .GroupBy(member => member.Name, (_, all) => all.MaxBy(member => (member.Version, member.IsRemoved))!)
+                .GroupBy(member => member.Name, (_, all) => all.Max(ShardMember.Order)!)
                 .OrderBy(member => member.Name, StringComparer.Ordinal),
         ],
     };
 
-    /// <summary>Returns a map with what another shard knows better: its own slots, and membership changes.</summary>
-    /// <remarks>It never changes which slots this shard owns.</remarks>
-    public SlotMap Learn(SlotMap other)
+    /// <summary>Returns a map with what another shard of its generation knows better: its own slots.</summary>
+    /// <remarks>
+    /// It never changes which slots this shard owns. Nor does it change the epochs of those that it imports, because
+    /// they tell how recent the copy is.
+    /// </remarks>
+    public SlotMap WithHintsOf(SlotMap other)
     {
         var hasNews = other.Self != Self && other.Ranges.Except(Ranges).Any(range => range.Shard == other.Self);
-        var map = hasNews ? Assign(slot => IsNews(slot) ? other.Find(slot) : Find(slot)) : this;
-        return map.WithMembers(other.Members);
+        var parts = other.Ranges.Concat(Move?.Slots.Ranges ?? []);
+        return hasNews ? Assign(parts, slot => IsNews(slot) ? other.Find(slot) : Find(slot)) : this;
 
-        bool IsNews(int slot) => other.Owns(slot) && !Owns(slot) && other.Find(slot).Epoch > Find(slot).Epoch;
+        bool IsNews(int slot) => other.Owns(slot)
+            && !Owns(slot)
+            && other.Find(slot).Epoch > Find(slot).Epoch
+            && !(Move is { IsImport: true } && Move.Slots.Contains(slot));
     }
 
     /// <summary>Returns whether another shard owns one of this shard's slots, in a later epoch.</summary>
@@ -194,11 +239,22 @@ public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ra
         stored.Self,
         [.. stored.Ranges.Select(range => new SlotRange(range.First, range.Last, range.Shard, range.Epoch))])
     {
-        Members = [.. stored.Members.Select(m => new ShardMember(m.Name, m.Address, m.Version, m.IsRemoved))],
+        Members =
+        [
+            .. stored.Members.Select(m => new ShardMember(m.Name, m.Address, m.Version, m.IsRemoved)
+            {
+                Incarnation = m.Incarnation,
+                ClusterId = m.ClusterId,
+            }),
+        ],
         Move = stored.Move is null ? null : SlotMove.Decode(stored.Move),
         CancelReason = stored.CancelReason,
         ConfirmedBy = stored.ConfirmedBy,
         IsCopy = stored.IsCopy,
+        PendingFor = stored.PendingFor,
+        Generations = [.. stored.Generations],
+        IsReplaced = stored.IsReplaced,
+        AcceptedLoss = stored.AcceptedLoss is { } loss ? SlotSet.Parse(loss.Slots) : null,
     };
 
     internal StoredSlotMap Encode() => new()
@@ -223,11 +279,17 @@ public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ra
                 Address = member.Address,
                 Version = member.Version,
                 IsRemoved = member.IsRemoved,
+                Incarnation = member.Incarnation,
+                ClusterId = member.ClusterId,
             }),
         },
         Move = Move?.Encode(),
         CancelReason = CancelReason,
         ConfirmedBy = ConfirmedBy,
         IsCopy = IsCopy,
+        PendingFor = PendingFor,
+        Generations = { Generations },
+        IsReplaced = IsReplaced,
+        AcceptedLoss = AcceptedLoss is null ? null : new() { Slots = AcceptedLoss.ToString() },
     };
 }

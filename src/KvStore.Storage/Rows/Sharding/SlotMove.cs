@@ -23,6 +23,15 @@ public sealed record SlotMove(string Id, string Source, string Target, SlotSet S
     /// <summary>The W3C <c>traceparent</c> of the move's spans; empty if it is not traced.</summary>
     public string TraceParent { get; init; } = "";
 
+    /// <summary>
+    /// Whether one of the two shards has been replaced or lost. The move cannot go on, and this shard keeps its rows
+    /// until the <see cref="SlotClaims"/> are settled.
+    /// </summary>
+    public bool IsInterrupted { get; init; }
+
+    /// <summary>The name of the other shard of an export or an import.</summary>
+    public string Partner => IsExport ? Target : Source;
+
     /// <summary>Whether this shard is the source, and the target may still need its rows.</summary>
     public bool IsExport => Phase is MovePhase.Exporting or MovePhase.HandedOver;
 
@@ -39,6 +48,7 @@ public sealed record SlotMove(string Id, string Source, string Target, SlotSet S
             SourceIndex = stored.SourceIndex,
             TimeShiftMs = stored.TimeShiftMs,
             TraceParent = stored.TraceParent,
+            IsInterrupted = stored.IsInterrupted,
         };
 
     internal StoredSlotMove Encode() => new()
@@ -53,5 +63,6 @@ public sealed record SlotMove(string Id, string Source, string Target, SlotSet S
         SourceIndex = SourceIndex,
         TimeShiftMs = TimeShiftMs,
         TraceParent = TraceParent,
+        IsInterrupted = IsInterrupted,
     };
 }

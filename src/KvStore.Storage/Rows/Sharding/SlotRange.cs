@@ -18,6 +18,10 @@ public sealed record SlotRange(int First, int Last, string Shard, long Epoch = 1
         return isValid ? new SlotRange(bounds[0], bounds[^1], shard) : null;
     }
 
+    /// <summary>Returns, in order, the first slot of each range and the slot that follows it.</summary>
+    public static int[] GetBounds(IEnumerable<SlotRange> ranges) =>
+        [.. ranges.SelectMany(range => new[] { range.First, range.Last + 1 }).Except([HashSlot.Count]).Order()];
+
     /// <summary>Formats the slots as <c>CLUSTER NODES</c> does: <c>0-5460</c>, or <c>7</c> for a single one.</summary>
     public override string ToString() => First == Last ? $"{First}" : $"{First}-{Last}";
 }

@@ -12,6 +12,12 @@ public sealed record SlotSet
     {
     }
 
+    /// <summary>Creates the set of the slots in some ranges.</summary>
+    public SlotSet(IEnumerable<SlotRange> ranges)
+        : this(Mark(ranges))
+    {
+    }
+
     private SlotSet(bool[] slots)
     {
         var ranges = new List<SlotRange>();
@@ -22,30 +28,32 @@ public sealed record SlotSet
         }
 
         _slots = slots;
+        Ranges = ranges;
         _text = string.Join(' ', ranges);
         Count = ranges.Sum(range => range.Count);
     }
 
+    /// <summary>The set without slots.</summary>
+    public static SlotSet Empty { get; } = Parse("");
+
     /// <summary>The number of slots.</summary>
     public int Count { get; }
 
+    /// <summary>The slots as the fewest ranges, in order and without a shard.</summary>
+    public IReadOnlyList<SlotRange> Ranges { get; }
+
     /// <summary>Parses slots and inclusive ranges, separated by spaces.</summary>
     /// <exception cref="FormatException">A part is not a range of slots.</exception>
-    public static SlotSet Parse(string text)
-    {
-        var slots = new bool[HashSlot.Count];
-        foreach (var part in text.Split(' ', StringSplitOptions.RemoveEmptyEntries))
-        {
-            var range = SlotRange.TryParse(part, shard: "")
-                ?? throw new FormatException($"Slots must be ranges within 0-{HashSlot.Count - 1}, such as 0-99 200.");
-            slots.AsSpan(range.First, range.Count).Fill(true);
-        }
-
-        return new SlotSet(slots);
-    }
+    public static SlotSet Parse(string text) => new(
+        from part in text.Split(' ', StringSplitOptions.RemoveEmptyEntries)
+        select SlotRange.TryParse(part, shard: "")
+            ?? throw new FormatException($"Slots must be ranges within 0-{HashSlot.Count - 1}, such as 0-99 200."));
 
     /// <summary>Returns whether the set has a slot, in constant time.</summary>
     public bool Contains(int slot) => _slots[slot];
+
+    /// <summary>Returns whether another set exists, and has a slot of this one.</summary>
+    public bool Overlaps(SlotSet? other) => other?.Where(Contains).Count > 0;
 
     /// <summary>Returns the slots of this set that meet a condition.</summary>
     public SlotSet Where(Func<int, bool> condition) => new(slot => Contains(slot) && condition(slot));
@@ -62,4 +70,15 @@ public sealed record SlotSet
 
     /// <inheritdoc/>
     public override string ToString() => _text;
+
+    private static bool[] Mark(IEnumerable<SlotRange> ranges)
+    {
+        var slots = new bool[HashSlot.Count];
+        foreach (var range in ranges)
+        {
+            slots.AsSpan(range.First, range.Count).Fill(true);
+        }
+
+        return slots;
+    }
 }

@@ -43,7 +43,7 @@ public static class SlotOperations
             txn.SlotChange = DescribeOwn(slots) == DescribeOwn(previous) ? txn.SlotChange : SlotChange.Owner;
         }
 
-        static string DescribeOwn(SlotMap map) => string.Join(' ', map.GetRanges(map.Self));
+        static string DescribeOwn(SlotMap map) => map.IsReplaced ? "" : string.Join(' ', map.GetRanges(map.Self));
     }
 
     /// <summary>Writes another shard's keys and idempotency keys, and then the slot map. Nothing may follow.</summary>
@@ -125,6 +125,10 @@ public static class SlotOperations
 
         txn.Clock.NextExpiryMs = long.MaxValue;
     }
+
+    /// <summary>Replaces the users with those of another shard.</summary>
+    public static void ImportUsers(this Transaction txn, ShardSettings settings) =>
+        txn.ReplaceRows(ElementRow.UsersId, settings.Users);
 
     /// <summary>Reads the users, the functions and the settings that clients have changed.</summary>
     public static ShardSettings ExportSettings(this Transaction txn)

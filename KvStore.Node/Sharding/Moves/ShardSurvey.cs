@@ -1,0 +1,179 @@
+using KvStore.Storage;
+
+namespace KvStore.Node.Sharding;
+
+/// <summary>One round of asking all shards for their maps, and who the members are by those.</summary>
+/// <remarks>
+/// A new or restored shard cannot go by its own list of members. The <i>survivors</i> have the current one: the shards
+/// that serve. If there is none, all shards have been restored, and the maps of the latest generation count.
+/// </remarks>
+internal sealed class ShardSurvey
+{
+    private readonly SlotMap _own;
+    private readonly List<SlotMap> _answers = [];
+    private readonly Dictionary<string, string?> _errors = []; // For each shard that has been asked.
+    private readonly ConcurrentDictionary<string, string> _foundIds = [];
+
+    private ShardSurvey(SlotMap own)
+    {
+        _own = own;
+        Cluster = own;
+    }
+
+    /// <summary>This shard's map, with the generation and the members that the cluster has.</summary>
+    public SlotMap Cluster { get; private set; }
+
+    /// <summary>The maps of the other members that have answered, in the order of their names.</summary>
+    public List<SlotMap> Others =>
+    [
+        .. _answers.Where(map => Cluster.MemberNames.Contains(map.Self))
+            .OrderBy(map => map.Self, StringComparer.Ordinal),
+    ];
+
+    /// <summary>A member that serves; null if there is none.</summary>
+    public SlotMap? Survivor => Others.Find(IsSurvivor);
+
+    /// <summary>A member whose address for this shard does not lead here; null if there is none.</summary>
+    public string? Misdirected => Others.Find(map => _foundIds[map.Self] != _own.ClusterId)?.Self;
+
+    /// <summary>Asks the members, and those that their answers name.</summary>
+    /// <exception cref="MoveException">The operator must say whether a shard in <c>SHARDS</c> is a member.</exception>
+    public static async Task<ShardSurvey> RunAsync(
+        MoveContext context, SlotMap own, CancellationToken cancellationToken)
+    {
+        var survey = new ShardSurvey(own);
+        await survey.AskMembersAsync(context, cancellationToken);
+        if (own is { IsConfirmed: false, IsCopy: false } && survey.Survivor is null && survey.FindError() is null)
+        {
+            await survey.AskLaterShardsAsync(context, cancellationToken);
+            await survey.AskMembersAsync(context, cancellationToken);
+        }
+
+        return survey;
+    }
+
+    /// <summary>Returns why the maps of the members cannot be compared, and what to do; null if they can.</summary>
+    public string? FindError()
+    {
+        if (Cluster.MemberNames.Select(name => _errors[name]).OfType<string>().FirstOrDefault() is { } error)
+        {
+            return error;
+        }
+
+        if (Others.Find(map => map.IsConfirmed && !IsSurvivor(map)) is { } replaced)
+        {
+            return $"The address of {replaced.Self} leads to nodes that have been replaced or removed. Stop them, and "
+                + $"start the current {replaced.Self} there, or correct SHARDS.";
+        }
+
+        var diverged = Others.Prepend(_own).FirstOrDefault(
+            map => map.IsConfirmed ? !Cluster.HasGenerationOf(map) : !map.IsCopy && !Cluster.DescendsFrom(map));
+        return diverged is null
+            ? null
+            : $"The data of {diverged.Self} and that of another shard come from different restores. Keep the "
+                + $"directories of {diverged.Self}, and restore it from backups that were made beside the others.";
+    }
+
+    private bool IsSurvivor(SlotMap map) => map is { IsConfirmed: true, IsReplaced: false }
+        && map.MemberNames.Contains(map.Self)
+        && !_answers.Where(other => other.IsConfirmed).Append(_own).Any(other => other.Supersedes(map));
+
+    // A shard that serves is never left behind unasked. A restored one is, unless it has keys of this history.
+    private bool IsLater(SlotMap map)
+    {
+        var members = (map.HasGenerationOf(Cluster) ? map.WithMembers(Cluster.Members) : map).MemberNames;
+        return map is { IsCopy: false, IsReplaced: false }
+            && members.Contains(map.Self)
+            && (map.IsConfirmed ? !Cluster.Supersedes(map) : map.DescendsFrom(Cluster) && map.HasSlots(map.Self));
+    }
+
+    private async Task AskMembersAsync(MoveContext context, CancellationToken cancellationToken)
+    {
+        while (Cluster.MemberNames.Except(_errors.Keys).ToList() is [_, ..] names)
+        {
+            foreach (var (name, map, error) in await AskAsync(context, names, cancellationToken))
+            {
+                var failure = error ?? (map is null ? $"{name} has no slot map yet." : null);
+                if (name == _own.Self)
+                {
+                    var isTwin = failure is null && map!.ClusterId != _own.ClusterId;
+                    _errors[name] = isTwin ? $"The address of {name} leads to other nodes. Correct SHARDS." : failure;
+                }
+                else if (failure is null)
+                {
+                    Add(map!);
+                }
+                else
+                {
+                    _errors[name] = $"{failure} If {name} is lost for good, run kvstore shard recover {name}.";
+                }
+            }
+        }
+    }
+
+    // Either all shards go back to before such a shard was added, or it is the only one that was not lost.
+    private async Task AskLaterShardsAsync(MoveContext context, CancellationToken cancellationToken)
+    {
+        var names = context.ConfiguredShards.Except(Cluster.MemberNames).Except(_answers.Select(map => map.Self))
+            .Where(name => name != _own.Self);
+        foreach (var (name, map, error) in await AskAsync(context, names, cancellationToken))
+        {
+            // A shard that was removed before that point can have been added again.
+            if (error is not null && (Cluster.FindMember(name) is not { IsLost: true } || _own.AcceptedLoss is null))
+            {
+                throw new MoveException(
+                    $"{name} is in SHARDS, but was no member at the restored point. {error} Start it, or delete it "
+                    + "from SHARDS to go on without its keys.");
+            }
+
+            if (map is null || !IsLater(map))
+            {
+                continue;
+            }
+
+            if (_own.AcceptedLoss is null)
+            {
+                throw new MoveException(
+                    $"{name} was added after the restored point. To take all keys back to that point, "
+                    + $"stop {name}, move its data directories away, and start it empty. To keep {name} with its "
+                    + $"keys, run kvstore shard recover {_own.Self}.");
+            }
+
+            Add(map);
+        }
+    }
+
+    private Task<(string Name, SlotMap? Map, string? Error)[]> AskAsync(
+        MoveContext context, IEnumerable<string> names, CancellationToken cancellationToken)
+    {
+        return Task.WhenAll(names.Select(AskOneAsync));
+
+        async Task<(string, SlotMap?, string?)> AskOneAsync(string name)
+        {
+            try
+            {
+                var response = await context.SendAsync(name, _own, new ShardRequest(), cancellationToken);
+                _foundIds[name] = response.FoundClusterId;
+                return (name, response.Map.IsEmpty ? null : SlotMap.Parse(response.Map.Span), null);
+            }
+            catch (MoveException e)
+            {
+                return (name, null, e.Message);
+            }
+        }
+    }
+
+    private void Add(SlotMap answer)
+    {
+        _errors[answer.Self] = null;
+        _answers.Add(answer);
+        var sources = _answers.FindAll(IsSurvivor) is [_, ..] survivors
+            ? survivors
+            : [.. _answers.Prepend(_own).Where(map => map is { IsConfirmed: false, IsCopy: false })];
+        if (!_own.IsConfirmed && sources.MaxBy(map => map.Generations.Count) is { } latest)
+        {
+            Cluster = (_own with { Generations = latest.Generations, Members = [] })
+                .WithMembers(sources.Where(latest.HasGenerationOf).SelectMany(map => map.Members));
+        }
+    }
+}

@@ -1,0 +1,44 @@
+using System.Text.RegularExpressions;
+
+namespace KvStore.Tests.Simulation;
+
+public sealed class DisasterSimulationTests
+{
+    /// <summary>The bugs of recovery, each with what the oracle reports, and a seed that shows it.</summary>
+    internal static readonly Dictionary<InjectedBug, (string Pattern, int Seed)> Violations = new()
+    {
+        [InjectedBug.RestoreKeepsGeneration] = ("^Durability: .* reverts slot", 1),
+        [InjectedBug.IgnoresGeneration] = ("^Single Owner: .* knows its successor", 1),
+        [InjectedBug.IgnoresIncarnation] = ("^Single Owner: .* knows its successor", 1),
+        [InjectedBug.EmptyShardClaimsAll] = ("^Single Owner: both", 1),
+        [InjectedBug.SuccessorAnswersPull] = ("^Durability: .* deletes the only copy", 1),
+        [InjectedBug.ServesEmptySlots] = ("^Durability: .* without the operator's consent", 1),
+    };
+
+    public static TheoryData<InjectedBug> Bugs => [.. Violations.Keys];
+
+    [Fact]
+    public void Shards_recover_from_disasters_and_a_seed_repeats_exactly()
+    {
+        var results = Enumerable.Range(1, 12).Select(seed => Run(seed, InjectedBug.None)).ToList();
+
+        Assert.All(results, result => Assert.Null(result.Failure));
+        Assert.All(
+            ["all shards restored", "shard restored", "shard replaced empty", "shard lost", "old shard returns"],
+            name => Assert.Contains(results, result => result.Counts.Get(name) > 0));
+        Assert.Equal($"{results[0].Counts}", $"{Run(seed: 1, InjectedBug.None).Counts}");
+    }
+
+    [Theory]
+    [Trait(Speed.Trait, Speed.Medium)]
+    [MemberData(nameof(Bugs))]
+    public async Task The_oracle_detects_the_bug(InjectedBug bug) =>
+        Assert.True(await MutantBuild.InvokeAsync<bool>(IsDetected, bug));
+
+    // A change of the code changes what a seed does, so the search goes on after it.
+    private static bool IsDetected(InjectedBug bug) => Enumerable.Range(Violations[bug].Seed, 1_000)
+        .Any(seed => Regex.IsMatch(Run(seed, bug).Failure ?? "", Violations[bug].Pattern));
+
+    private static SimulationResult Run(int seed, InjectedBug bug) =>
+        Simulation.Run(SimulationPlan.CreateDisasters(seed), bug);
+}

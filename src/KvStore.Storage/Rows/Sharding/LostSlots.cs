@@ -1,0 +1,24 @@
+namespace KvStore.Storage;
+
+/// <summary>Plans what an operator has to accept, so that every slot has an owner again.</summary>
+public static class LostSlots
+{
+    /// <summary>Divides the slots whose keys no shard has.</summary>
+    /// <param name="maps">The maps of all shards that remain.</param>
+    /// <param name="lost">The names of the members that do not.</param>
+    /// <param name="heirs">The names of the shards that get slots: first those they had, then equally many.</param>
+    /// <returns>The slots for each of the <paramref name="heirs"/>. A set can be empty.</returns>
+    public static Dictionary<string, SlotSet> Divide(
+        IReadOnlyList<SlotMap> maps, IReadOnlyCollection<string> lost, IReadOnlyList<string> heirs)
+    {
+        var unclaimed = new SlotClaims(maps.Select(map => lost.Aggregate(map, ShardIdentity.WithLost))).Unclaimed;
+        var owners = new string?[HashSlot.Count];
+        foreach (var (number, slot) in Enumerable.Range(0, HashSlot.Count).Where(unclaimed.Contains).Index())
+        {
+            var last = maps.MaxBy(map => map.Find(slot).Epoch)!.GetOwner(slot);
+            owners[slot] = heirs.Contains(last) ? last : heirs[number * heirs.Count / unclaimed.Count];
+        }
+
+        return heirs.ToDictionary(heir => heir, heir => new SlotSet(slot => owners[slot] == heir));
+    }
+}

@@ -18,6 +18,9 @@ internal static class Prerequisites
     /// <summary>The folder that holds the published node of the last release.</summary>
     public static string LastRelease => GetVariable("KVSTORE_LAST_RELEASE", "the last release's published node");
 
+    /// <summary>The folder that holds the published node of the oldest release whose data must open.</summary>
+    public static string OldestRelease => GetVariable("KVSTORE_OLDEST_RELEASE", "the oldest release's published node");
+
     /// <summary>The <c>node_modules</c> folder installed from <c>Libraries/package.json</c>.</summary>
     public static string NodeModules => GetVariable("KVSTORE_NODE_MODULES", "the installed node_modules folder");
 

@@ -46,12 +46,16 @@ internal sealed class RelayAttachment(
 
     /// <summary>Handles a <see cref="RelayHandshake"/> on a stream of a tunnel.</summary>
     /// <returns>Null if the handshake is refused, in which case the connection closes after an error reply.</returns>
-    public static RelayAttachment? TryAccept(
+    public static async ValueTask<RelayAttachment?> TryAcceptAsync(
         RedisConnection connection, TunnelStream stream, Arguments request, RelayHandover handover)
     {
         RelayHandshake handshake;
         try
         {
+            // Without heartbeats, a write could wait forever for the delivery of earlier replies.
+            CommandException.ThrowIf(
+                await stream.Tunnel.LacksHeartbeatsAsync(),
+                "ERR The proxy is too old for the nodes: upgrade it to their release.");
             handshake = RelayHandshake.Parse(request);
         }
         catch (CommandException e)
@@ -275,11 +279,6 @@ internal sealed class RelayAttachment(
         if (hasRun && transaction.HasConnectionCommands)
         {
             Reply dataReplies = SerializedReply.SplitArray(logged);
-            if (dataReplies.ItemCount == multi.Count)
-            {
-                session.FailIfRecovering(); // The previous release has logged the whole reply, with a later write.
-            }
-
             await connection.ExecuteInOrderAsync(
                 (_, _) => transaction.ExecuteConnectionCommandsAsync(connection, dataReplies), request: default);
         }

@@ -67,6 +67,12 @@ internal sealed class Handshaker(
                 + $"{FormatVersions.Oldest}: see docs/how-to/upgrade.md#older-builds.";
         }
 
+        if (peer.Format < FormatVersions.OldestPeer)
+        {
+            return $"{peerId} runs a release that is too old to share a cluster with {options.NodeId}: stop all nodes "
+                + "and proxies, and start them with the new release. See docs/how-to/upgrade.md.";
+        }
+
         if (peer.Format < store.State.Visible.Format)
         {
             return DescribeOutdatedNode(peerId);

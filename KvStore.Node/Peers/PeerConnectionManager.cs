@@ -65,7 +65,7 @@ internal sealed class PeerConnectionManager(
         {
             HasSubscribers = relay.HasSubscribers,
             IsForeign = () => handshaker.ValidateCluster(handshake, peer.Id) is not null,
-            FindNotice = handshake is { CommitIndex: 0, Format: >= FormatVersions.ClusterNotice } ? FindNotice : null,
+            FindNotice = handshake.CommitIndex == 0 ? FindNotice : null,
         };
         claim.Connection = connection;
         loop.Post(replica => Register(replica, peer, connection, claim.Replaced));

@@ -139,20 +139,18 @@ public sealed class ChartTests
     }
 
     [Theory]
-    [InlineData("{replicas: 1}", "0", "true")]
-    [InlineData("{replicas: 1, writeQuorum: 0}", "0", "false")]
-    [InlineData("{replicas: 6}", "3", "true")]
-    [InlineData("{replicas: 9, writeQuorum: 2}", "2", "false")]
-    public async Task The_hooks_pass_the_write_quorum_as_a_number_which_earlier_images_accept(
-        string values, string number, string isDefault)
+    [InlineData("{replicas: 1}", "default")]
+    [InlineData("{replicas: 1, writeQuorum: 0}", "0")]
+    [InlineData("{replicas: 6}", "default")]
+    [InlineData("{replicas: 9, writeQuorum: 2}", "2")]
+    public async Task The_hooks_pass_the_write_quorum(string values, string quorum)
     {
         var chart = await RenderedChart.CreateAsync(values);
 
         foreach (var phase in new[] { "before", "after" })
         {
             var hook = chart.Get<V1Job>($"shop-kvstore-members-{phase}").Spec.Template.Spec.Containers.Single();
-            Assert.Equal(["$(NODES)", "--write-quorum", number], hook.Args);
-            Assert.Equal(isDefault, chart.GetEnvironment(hook, "pod")["WRITE_QUORUM_IS_DEFAULT"]);
+            Assert.Equal(["$(NODES)", "--write-quorum", quorum], hook.Args);
         }
     }
 

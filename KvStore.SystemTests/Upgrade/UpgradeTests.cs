@@ -6,7 +6,7 @@ using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Upgrade;
 
-/// <summary>Runs the last release and this build in one cluster.</summary>
+/// <summary>Runs the last release and this build in one cluster, and opens the data of the oldest release.</summary>
 [Collection(ExclusiveTests.Name)]
 public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDisposable
 {
@@ -134,7 +134,7 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
             await RunAsync(Modify, "old-", "old-leader-");
 
             // The format stays while one node has the last release, so the others can be rolled back.
-            Assert.Contains("need data format 6", await SendToLeaderAsync("CONFIG SET maxmemory 1gb"));
+            Assert.False(HasFormat(FormatVersions.OldestPeer + 1));
             await ReplaceAsync(LastRelease, Cluster.Leader, Cluster.Followers[0]);
             await writer.WaitForWriteAsync();
             await RunAsync(Modify, "new-leader-");
@@ -142,8 +142,8 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
 
             await ReplaceAsync(ThisBuild, Cluster.Nodes);
             await writer.WaitForWriteAsync();
-            await Eventually.IsTrueAsync(
-                "the new format", async () => await SendToLeaderAsync("CONFIG SET maxmemory 1gb") == "+OK");
+            await Eventually.IsTrueAsync("the latest format", () => Task.FromResult(
+                FormatVersions.Latest == FormatVersions.OldestPeer || HasFormat(FormatVersions.Latest)));
             await RunAsync(Create, "new-");
             await RunAsync(Modify, "late-", "new-");
             await RunAsync(Verify, "old-", "old-leader-", "late-", "new-leader-", "new-");
@@ -217,19 +217,7 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
     [InlineData("snapshot")]
     public async Task This_build_restores_what_the_last_release_saved_and_they_exchange_snapshots(string kind)
     {
-        var file = Path.Combine(_folder.Path, "old.snap");
-        Cluster.Settings["BACKUP_URL"] = Path.Combine(_folder.Path, "backups");
-        await Cluster.StartAsync();
-        await RunAsync(Create, "data-");
-        await RunToolAsync("backup", "create");
-        await RunAsync(Modify, "data-");
-        await RunToolAsync("snapshot", "save", "--node", Cluster.Leader.Url, file);
-        await WaitUntilArchivedAsync();
-        await Task.WhenAll(Cluster.Nodes.Select(node => node.KillAsync()));
-        Cluster.Nodes.ToList().ForEach(node => node.DeleteData());
-
-        string[] source = kind == "snapshot" ? [file] : [];
-        await RunToolAsync([kind, "restore", .. source, "--data", Cluster.Leader.DataDirectory]);
+        await SaveAndRestoreAsync(kind);
         Cluster.Leader.Build = ThisBuild;
         await Cluster.StartAsync();
         await Cluster.TransferLeadershipAsync(Cluster.Followers[0]);
@@ -248,6 +236,68 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
         var installs = string.Join('\n', Cluster.Log.Find("Installed a snapshot"));
         Assert.Matches(@"follower1 \|.* from leader\.", installs);
         Assert.Matches(@"follower2 \|.* from follower1\.", installs);
+    }
+
+    [Theory]
+    [InlineData("store")]
+    [InlineData("backup")]
+    [InlineData("snapshot")]
+    public async Task This_build_opens_what_the_oldest_release_wrote(string kind)
+    {
+        Cluster.Nodes.ToList().ForEach(node => node.Build = Prerequisites.OldestRelease);
+        await SaveAndRestoreAsync(kind);
+
+        Cluster.Nodes.ToList().ForEach(node => node.Build = ThisBuild);
+        await Cluster.StartAsync();
+
+        await RunAsync(Verify, "data-");
+        await Eventually.IsTrueAsync(
+            "a format with limits", async () => await SendToLeaderAsync("CONFIG SET maxmemory 1gb") == "+OK");
+        await RunAsync(Create, "new-");
+        await Cluster.WaitForConvergenceAsync();
+    }
+
+    [Fact]
+    public async Task The_nodes_and_proxies_of_the_oldest_release_are_refused()
+    {
+        Cluster.Nodes.ToList().ForEach(node => node.Build = ThisBuild);
+        await Cluster.StartAsync();
+        await using var proxy = await Cluster.StartProxyAsync(Prerequisites.OldestRelease);
+        Assert.StartsWith("-ERR The proxy is too old", await proxy.ExecuteAsync("PING"));
+
+        var outdated = Cluster.Followers[0];
+        await outdated.KillAsync();
+        outdated.DeleteData();
+        outdated.Build = Prerequisites.OldestRelease;
+        Cluster.Start(outdated);
+
+        await Eventually.IsTrueAsync(
+            "the refusal", () => Task.FromResult(Cluster.Log.Find("too old to share a cluster").Any()));
+    }
+
+    private bool HasFormat(int format) => Cluster.Log.Find($"Upgraded the cluster to format {format}").Any();
+
+    // Writes data, and kills the cluster. It then has its stores, or one restored from a backup or a snapshot.
+    private async Task SaveAndRestoreAsync(string kind)
+    {
+        var file = Path.Combine(_folder.Path, "old.snap");
+        Cluster.Settings["BACKUP_URL"] = Path.Combine(_folder.Path, "backups");
+        await Cluster.StartAsync();
+        await RunAsync(Create, "data-");
+        await RunToolAsync("backup", "create");
+        await RunAsync(Modify, "data-");
+        await RunToolAsync("snapshot", "save", "--node", Cluster.Leader.Url, file);
+        await WaitUntilArchivedAsync();
+        await Task.WhenAll(Cluster.Nodes.Select(node => node.KillAsync()));
+        if (kind == "store")
+        {
+            return;
+        }
+
+        Cluster.Nodes.ToList().ForEach(node => node.DeleteData());
+
+        string[] source = kind == "snapshot" ? [file] : [];
+        await RunToolAsync([kind, "restore", .. source, "--data", Cluster.Leader.DataDirectory]);
     }
 
     // Restarts nodes from another build, and waits for the preferred leader, so that the leader's release is known.

@@ -40,16 +40,6 @@ public sealed class MemberSyncCommandTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_variable_makes_a_number_stand_for_the_default()
-    {
-        (await SyncAsync("leader,follower1,follower2", "--write-quorum 1", isDefault: "false")).AssertSuccess();
-        Assert.False(await IsDefaultAsync());
-
-        (await SyncAsync("leader,follower1,follower2", "--write-quorum 1", isDefault: "true")).AssertSuccess();
-        Assert.True(await IsDefaultAsync());
-    }
-
-    [Fact]
     public async Task Without_catching_up_the_default_is_restored_only_if_it_is_no_raise()
     {
         const string Ids = "leader,follower1,follower2,fourth";
@@ -127,11 +117,11 @@ public sealed class MemberSyncCommandTests : IAsyncLifetime
     private async Task<bool> IsDefaultAsync() =>
         (await _cluster.Client.GetJsonAsync("/replication")).GetProperty("write_quorum_is_default").GetBoolean();
 
-    private Task<CliResult> SyncAsync(string ids, string options, string? isDefault = null)
+    private Task<CliResult> SyncAsync(string ids, string options)
     {
         var members = string.Join(',', ids.Split(',').Select(id => $"{id}={_cluster.GetUrl(id)}"));
         return KvStoreCli.RunAsync(
             ["member", "sync", members, .. options.Split(' ')],
-            new() { ["CLUSTER_SECRET"] = Secret, ["NODES"] = members, ["WRITE_QUORUM_IS_DEFAULT"] = isDefault });
+            new() { ["CLUSTER_SECRET"] = Secret, ["NODES"] = members });
     }
 }

@@ -106,7 +106,6 @@ public sealed class StatusCommandTests
             environment: [],
             result => result.Output.Contains("the age of the latest snapshot is unknown", StringComparison.Ordinal));
 
-        // Earlier releases of the tool cannot parse a null.
         var replication = (await cluster.Client.FetchAsync("/replication")).Text;
         Assert.Contains("archive_age_seconds", replication);
         Assert.DoesNotContain("snapshot_age_seconds", replication);

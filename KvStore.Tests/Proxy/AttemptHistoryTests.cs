@@ -33,5 +33,5 @@ public sealed class AttemptHistoryTests
     }
 
     private static Leader CreateLeader(long term) =>
-        new(new LeaderClaim("node", term, new Uri("http://node"), null, false, null), CancellationToken.None);
+        new(new LeaderClaim("node", term, new Uri("http://node"), null, false, TimeSpan.Zero), CancellationToken.None);
 }

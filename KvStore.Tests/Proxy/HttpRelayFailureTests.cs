@@ -20,7 +20,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
     private volatile string _status = """{"id":"leader","role":"leader","term":1,"members":[]}""";
     private RequestDelegate _handleLater = context => context.Request.Body.CopyToAsync(context.Response.Body);
     private int _requestCount;
-    private volatile bool _hasReceipts = true;
+    private volatile bool _isSupported = true;
 
     public async Task InitializeAsync()
     {
@@ -91,9 +91,9 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_leader_whose_build_logs_no_receipts_gets_no_request()
+    public async Task A_leader_whose_release_is_too_old_gets_no_request()
     {
-        _hasReceipts = false;
+        _isSupported = false;
         await using var proxy = await StartProxyAsync(leaderTimeoutMs: 500);
 
         var write = await proxy.Client.PutKeyAsync("city", "Soroca");
@@ -294,7 +294,8 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
         {
             if (context.Request.Path == "/")
             {
-                context.Response.Headers[NodeInfo.ReceiptsHeaderName] = _hasReceipts ? "1" : null;
+                context.Response.Headers[NodeInfo.ReceiptsHeaderName] = "1";
+                context.Response.Headers[NodeInfo.WriteTimeoutHeaderName] = _isSupported ? "600000" : null;
                 return context.Response.WriteAsync(_status);
             }
 

@@ -488,30 +488,4 @@ public sealed class RecoveryTests
         Assert.DoesNotContain("broken", await caching.ExecuteAsync("CLIENT TRACKINGINFO"), StringComparison.Ordinal);
         Assert.EndsWith("city", await target.ReadReplyAsync(), StringComparison.Ordinal);
     }
-
-    [Fact]
-    public async Task A_transaction_whose_receipt_already_has_the_replies_of_its_connection_commands_is_not_answered()
-    {
-        await using var test = await AdmissionScenario.StartAsync("node", password: "", secret: "");
-        var term = (await test.Cluster.Leader.GetStatusAsync()).GetInt64("term");
-        var tunnel = (await test.OpenTunnelAsync()).Tunnel;
-
-        // The previous release logs such a receipt. A data command of the same length makes this one do so.
-        await RelayAsync(new RelayAttempt(SessionId: 7, Number: 1, term), "STRLEN id");
-        var finalFrame = await RelayAsync(new RelayAttempt(SessionId: 7, Number: 2, term, LostTerm: term), "CLIENT ID");
-
-        Assert.Equal(RelayFrame.ReplyNotLogged, finalFrame);
-        Assert.Equal("*2 $1 1 $1 1", await test.Cluster.Leader.ExecuteAsync("MGET n later"));
-
-        async Task<RelayFrame> RelayAsync(RelayAttempt attempt, string command)
-        {
-            var stream = tunnel.Open();
-            new RelayHandshake(ClientId: 1, new(IPAddress.Loopback, 1), attempt).WriteTo(stream.Output);
-            await stream.Output.WriteAsync(Encoding.ASCII.GetBytes($"MULTI\nINCR n\n{command}\nEXEC\nINCR later\n"));
-            await stream.ShutdownSendAsync();
-            using var frames = new MemoryStream();
-            await stream.Input.CopyToAsync(frames);
-            return (RelayFrame)frames.ToArray()[^RelayProtocol.HeaderBytes];
-        }
-    }
 }

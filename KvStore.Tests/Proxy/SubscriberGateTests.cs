@@ -62,7 +62,7 @@ public sealed class SubscriberGateTests
     }
 
     private static Leader CreateLeader(CancellationToken retired) =>
-        new(new LeaderClaim("leader", Term: 1, new Uri("http://leader"), null, false, WriteTimeout: null), retired);
+        new(new LeaderClaim("leader", Term: 1, new Uri("http://leader"), null, false, WriteTimeout: default), retired);
 
     private sealed class Client : DefaultConnectionContext
     {

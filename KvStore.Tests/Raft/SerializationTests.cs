@@ -182,7 +182,7 @@ public sealed class SerializationTests
     }
 
     [Fact]
-    public void A_default_write_quorum_is_stored_as_a_number_too_which_is_all_that_earlier_releases_read()
+    public void A_default_write_quorum_is_stored_as_a_number_and_a_marker()
     {
         var hardState = new HardState(StartupSettings: Settings with { IsWriteQuorumDefault = true });
         var typeInfo = StoreJsonContext.Default.HardState;

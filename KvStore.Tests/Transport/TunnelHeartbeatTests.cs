@@ -12,7 +12,7 @@ public sealed class TunnelHeartbeatTests
     private static readonly byte[] Heartbeat = [(byte)TunnelFrame.Acknowledge, 0, 0, 0, 0, 1, 0, 0, 0];
 
     [Theory]
-    [InlineData(true, 0)] // The other side's release has no heartbeats.
+    [InlineData(true, 0)]
     [InlineData(false, 0)]
     [InlineData(true, MaxSilentIntervals + 2)]
     [InlineData(false, MaxSilentIntervals + 2)]
@@ -31,7 +31,8 @@ public sealed class TunnelHeartbeatTests
             await Eventually.IsTrueAsync("the heartbeat", () => Task.FromResult(tunnel.HeartbeatCount == count));
         }
 
-        for (var i = 0; i < (heartbeatCount == 0 ? 3 : 1) * MaxSilentIntervals; i++)
+        // The interval in which a heartbeat has arrived is not silent.
+        for (var i = heartbeatCount == 0 ? 1 : 0; i < MaxSilentIntervals; i++)
         {
             await time.EndIntervalAsync();
         }
@@ -39,7 +40,6 @@ public sealed class TunnelHeartbeatTests
         await time.WaitForIntervalAsync();
         Assert.True(tunnel.IsOpen);
         await time.EndIntervalAsync();
-        await (heartbeatCount > 0 ? Task.CompletedTask : input.Writer.CompleteAsync().AsTask());
         await running.WaitAsync(Eventually.Deadline);
     }
 

@@ -66,7 +66,6 @@ public sealed class NodeClient(HttpMessageInvoker http)
         {
             var info = await ClientJson.ReadAsync<NodeInfo>(response, token);
             info?.RedisListener = RedisListenerInfo.Parse(response.Headers);
-            info?.HasReceipts = response.Headers.Contains(NodeInfo.ReceiptsHeaderName);
             info?.WriteTimeout = response.Headers.NonValidated.TryGetValues(NodeInfo.WriteTimeoutHeaderName, out var ms)
                 && uint.TryParse(ms.ToString(), CultureInfo.InvariantCulture, out var timeoutMs)
                     ? TimeSpan.FromMilliseconds(timeoutMs)

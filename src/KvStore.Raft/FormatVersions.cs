@@ -13,14 +13,14 @@ public static class FormatVersions
     /// <summary>The oldest format that this release reads. It writes this format from the start.</summary>
     public const int Oldest = 5;
 
+    /// <summary>The <see cref="Latest"/> of the oldest release that can run in one cluster with this one.</summary>
+    public const int OldestPeer = 6;
+
     /// <summary>The first format in which a collection records its size, and a database can have a limit.</summary>
     public const int Eviction = 6;
 
     /// <summary>The first format in which a store can be a shard.</summary>
     public const int Sharding = 6;
-
-    /// <summary>The first format in which a node can name its cluster after the handshake.</summary>
-    public const int ClusterNotice = 6;
 
     /// <summary>The first format in which a slot map has generations and incarnations.</summary>
     public const int ShardIdentity = 7;

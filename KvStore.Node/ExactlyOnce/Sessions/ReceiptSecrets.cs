@@ -16,8 +16,7 @@ internal static class ReceiptSecrets
     private const int MaxComparedChars = 16;
 
     // The errors that follow from the request alone, and the start of each, which is all that a receipt holds. The
-    // first match counts, so a start is listed before any that is a prefix of it. A leader of an older release does not
-    // complete the error, and sends the client only the start.
+    // first match counts, so a start is listed before any that is a prefix of it.
     private static readonly (string Start, int MinArgumentCount, Func<Arguments, string> Describe)[] RequestErrors =
     [
         ("ERR unknown command", 1, CommandTable.DescribeUnknown),

@@ -31,12 +31,10 @@ internal sealed class ReplyDelivery(TunnelStream stream, long startPosition, Fun
     public void Abandon() => _isAbandoned = true;
 
     /// <summary>Returns whether a write must wait for the replies up to a position.</summary>
-    /// <remarks>A proxy whose release has no heartbeats acknowledges only with its next request.</remarks>
     public bool MustWaitFor(long position) =>
         ReceivedPosition is var received
         && received < position
-        && received != Volatile.Read(ref _stalledPosition)
-        && stream.Tunnel.HeartbeatCount > 0;
+        && received != Volatile.Read(ref _stalledPosition);
 
     /// <summary>
     /// Waits until the proxy has the replies up to a position, or its client has stopped reading. Such a client may

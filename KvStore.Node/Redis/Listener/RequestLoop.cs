@@ -351,7 +351,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     {
         if (transport is TunnelStream stream && RelayHandshake.IsHandshake(request))
         {
-            _relay = RelayAttachment.TryAccept(connection, stream, request, handover);
+            _relay = await RelayAttachment.TryAcceptAsync(connection, stream, request, handover);
             if (_relay is not null)
             {
                 await _relay.RecoverAsync();

@@ -31,14 +31,6 @@ internal sealed class BackupTimes
     /// <summary>Adopts the leader's times or, on a leader, which may have restarted, its followers'.</summary>
     public void LearnFromPeers(RaftStatus raft)
     {
-        // A leader of an earlier release takes backups without sharing their times, so the known ones go stale.
-        if (raft.LeaderHealth is { ArchivedIndex: > 0, ArchivedUntilMs: 0, BackupSnapshotTimeMs: 0 })
-        {
-            SnapshotTimeMs = 0;
-            ArchivedUntilMs = 0;
-            return;
-        }
-
         Advance(raft.LeaderHealth.BackupSnapshotTimeMs, raft.LeaderHealth.ArchivedUntilMs);
         if (!raft.IsHeartbeatDue)
         {

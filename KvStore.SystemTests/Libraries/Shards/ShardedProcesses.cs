@@ -37,6 +37,13 @@ internal sealed class ShardedProcesses : IAsyncDisposable
         }));
     }
 
+    /// <summary>Chooses the release with which a shard's nodes and its primary endpoint start.</summary>
+    public void SetBuild(int index, string build)
+    {
+        var (nodes, primary) = _shards[index];
+        nodes.Nodes.Append(primary).ToList().ForEach(process => process.Build = build);
+    }
+
     /// <summary>Kills the leaders of all shards at once, and starts them again when others lead.</summary>
     public Task KillLeadersAsync() => Task.WhenAll(_shards.Select(shard => KillLeaderAsync(shard.Primary.Id)));
 

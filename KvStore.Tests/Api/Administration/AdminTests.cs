@@ -48,10 +48,11 @@ public sealed class AdminTests(SecuredCluster fixture) : IAsyncLifetime
         (await _cluster.PostAdminAsync("/replicate")).AssertProblem(HttpStatusCode.UpgradeRequired);
 
     [Theory]
-    [InlineData("4", "follower1 has format 4, and leader needs format 5: see docs")]
-    [InlineData("9", "leader runs an older version than the others")]
+    [InlineData(FormatVersions.Oldest - 1, "docs/how-to/upgrade.md#older-builds")]
+    [InlineData(FormatVersions.OldestPeer - 1, "follower1 runs a release that is too old to share a cluster")]
+    [InlineData(FormatVersions.Latest + 1, "leader runs an older version than the others")]
     public async Task A_peer_with_an_incompatible_data_format_is_rejected_and_the_older_node_is_named(
-        string peerFormat, string expectedMessage)
+        int peerFormat, string expectedMessage)
     {
         await Eventually.WaitForAsync(
             SendHandshakeAsync,
@@ -69,8 +70,8 @@ public sealed class AdminTests(SecuredCluster fixture) : IAsyncLifetime
             request.Headers.Add("KvStore-From", "follower1");
             request.Headers.Add("KvStore-To", "leader");
             request.Headers.Add("KvStore-Nodes", "leader,follower1,follower2,follower3,follower4,follower5");
-            request.Headers.Add("KvStore-Format", peerFormat);
-            request.Headers.Add("KvStore-Written-Format", peerFormat);
+            request.Headers.Add("KvStore-Format", $"{peerFormat}");
+            request.Headers.Add("KvStore-Written-Format", $"{peerFormat}");
             return await _cluster.Client.RequestAsync(request);
         }
     }

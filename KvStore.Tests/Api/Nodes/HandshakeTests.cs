@@ -27,7 +27,7 @@ public sealed class HandshakeTests : IAsyncLifetime
         request.Headers.Add("KvStore-From", "leader");
         request.Headers.Add("KvStore-To", "follower1");
         request.Headers.Add("KvStore-Cluster", "cluster");
-        request.Headers.Add("KvStore-Format", "5");
+        request.Headers.Add("KvStore-Format", $"{FormatVersions.Latest}");
         request.Headers.Add("KvStore-Written-Format", $"{writtenFormat}");
 
         var response = await _cluster["follower1"].Client.RequestAsync(request);

@@ -1,3 +1,6 @@
+using System.Net;
+using System.Net.Sockets;
+using KvStore.Transport;
 using static KvStore.Tests.Api.AdmissionScenario;
 
 namespace KvStore.Tests.Api;
@@ -19,6 +22,24 @@ public sealed class TunnelAdmissionTests
         Assert.Matches($"^-ERR .*{setting}", await test.Server.ExecuteAsync("TUNNEL/1 guess"));
         Assert.Matches($"^-ERR .*{setting}", await unconfigured.ExecuteAsync("PING"));
         Assert.Equal("+OK", await proxy.ExecuteAsync($"AUTH default {secret}{password}"));
+    }
+
+    [Fact]
+    public async Task A_proxy_whose_release_sends_no_heartbeats_is_refused()
+    {
+        await using var test = await StartAsync("node", password: "", secret: "");
+        using var client = new TcpClient();
+        await client.ConnectAsync(IPAddress.Loopback, test.Cluster.Leader.RedisPort);
+        using var reader = new StreamReader(client.GetStream(), Encoding.Latin1);
+        await client.GetStream().WriteAsync(RedisClient.Encode(Tunnel.Command));
+        Assert.Equal("+OK", await reader.ReadLineAsync());
+        var handshake = RedisClient.Encode(RelayProtocol.Name);
+        byte[] open = [(byte)TunnelFrame.Open, 1, 0, 0, 0, 0, 0, 0, 0];
+        byte[] data = [(byte)TunnelFrame.Data, 1, 0, 0, 0, (byte)handshake.Length, 0, 0, 0, .. handshake];
+
+        await client.GetStream().WriteAsync((byte[])[.. open, .. data]);
+
+        Assert.Contains("-ERR The proxy is too old", await reader.ReadLineAsync().WaitAsync(Eventually.Deadline));
     }
 
     [Fact]

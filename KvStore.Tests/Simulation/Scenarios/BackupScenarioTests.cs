@@ -234,33 +234,6 @@ public sealed class BackupScenarioTests
     }
 
     [Fact]
-    public void The_age_of_the_snapshot_is_forgotten_under_a_leader_whose_release_does_not_share_it()
-    {
-        StartBackups();
-        _cluster.Wait(3);
-        _cluster.World.Network.Filter = (from, to, message) =>
-        {
-            if (message is not AppendEntries entries)
-            {
-                return true;
-            }
-
-            var withoutTimes = entries with { Health = new NodeHealth(ArchivedIndex: entries.ArchivedIndex) };
-            _cluster.World.GetMachine(to).Post(replica => replica.Receive(from, withoutTimes));
-            return false;
-        };
-        _cluster.Wait(3);
-        _cluster.World.Network.Filter = null;
-
-        Backups.Storage.Fault = BackupStorageFault.Down;
-        _cluster.Crash("leader");
-        _cluster.Wait(10);
-
-        Assert.NotNull(Backups.GetAgent(_cluster.Leader).ArchiveLag);
-        Assert.Null(Backups.GetAgent(_cluster.Leader).SnapshotAge);
-    }
-
-    [Fact]
     public void A_long_time_without_a_leader_raises_no_alarm()
     {
         StartBackups();

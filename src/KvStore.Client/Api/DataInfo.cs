@@ -7,7 +7,7 @@ namespace KvStore.Client;
 /// <param name="Version">A log index up to which the page reflects every write, from which to watch.</param>
 public sealed record KeyPage(IReadOnlyList<long> KeyCounts, IReadOnlyList<KeyListing> Keys, bool HasMore, long Version)
 {
-    /// <summary>The size, the limit and the eviction policy of the database; null from an earlier release.</summary>
+    /// <summary>The size, the limit and the eviction policy of the database.</summary>
     public DatabaseInfo? Database { get; init; }
 }
 

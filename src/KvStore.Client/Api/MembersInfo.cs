@@ -8,8 +8,7 @@ namespace KvStore.Client;
 public sealed record MembersInfo(IReadOnlyList<MemberInfo> Members, string? Leader, int? WriteQuorum, bool Changing)
 {
     /// <summary>
-    /// Whether the write quorum is half of the voters, and follows their number. Null if the node has no cluster, or
-    /// runs an earlier release, whose write quorum never does.
+    /// Whether the write quorum is half of the voters, and follows their number. Null if the node has no cluster.
     /// </summary>
     public bool? WriteQuorumIsDefault { get; init; }
 }

@@ -33,19 +33,15 @@ public sealed record NodeInfo(
     string? Problem,
     IReadOnlyList<MemberInfo> Members)
 {
-    /// <summary>The response header whose presence means <see cref="HasReceipts"/>.</summary>
+    /// <summary>The response header without which a proxy of commit d99d124e refuses a node.</summary>
     public const string ReceiptsHeaderName = "KvStore-Receipts";
 
     /// <summary>The response header that has <see cref="WriteTimeout"/>, in milliseconds.</summary>
     public const string WriteTimeoutHeaderName = "KvStore-Write-Timeout";
 
-    /// <summary>How long the node lets a request wait for its quorum; null if its release does not say.</summary>
+    /// <summary>How long the node lets a request wait for its quorum; null if its release is too old.</summary>
     [JsonIgnore]
     public TimeSpan? WriteTimeout { get; internal set; }
-
-    /// <summary>Whether the node's release can recover a proxy's requests after a failover.</summary>
-    [JsonIgnore]
-    public bool HasReceipts { get; internal set; }
 
     /// <summary>The node's Redis listener, from a response header; null if it has none.</summary>
     [JsonIgnore]

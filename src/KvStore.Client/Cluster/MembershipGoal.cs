@@ -14,8 +14,7 @@ public sealed record MembershipGoal(
 {
     /// <summary>
     /// Whether the cluster is to have the default write quorum, which follows its voters. <see cref="WriteQuorum"/>
-    /// then applies only under a leader of an earlier release, which has no such default, or if
-    /// <see cref="SkipsCatchUp"/> is set and the default would be a raise.
+    /// then applies only if <see cref="SkipsCatchUp"/> is set and the default would be a raise.
     /// </summary>
     public bool UsesDefaultWriteQuorum { get; init; }
 

@@ -88,16 +88,15 @@ public sealed class MembershipReconciler(ClusterClient cluster, Action<string> r
         }
     }
 
-    // Returns false if the leader runs an earlier release, as it can during a rolling upgrade, or if the goal forbids
-    // the raise: the operator may have lowered the write quorum to get through an outage.
+    // Returns false if the goal forbids the raise: the operator may have lowered the write quorum during an outage.
     private Task<bool> TryResetWriteQuorumAsync(MembershipGoal goal, CancellationToken cancellationToken) =>
         cluster.SendToLeaderAsync(
             async leader =>
             {
                 var members = await cluster.Nodes.GetMembersAsync(leader.Address, cancellationToken);
-                if (members.WriteQuorumIsDefault is not false)
+                if (members.WriteQuorumIsDefault is true)
                 {
-                    return members.WriteQuorumIsDefault is true;
+                    return true;
                 }
 
                 var voters = members.Members.Count(member => member.Role != MemberInfo.Learner);

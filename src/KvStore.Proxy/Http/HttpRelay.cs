@@ -182,8 +182,7 @@ internal sealed class HttpRelay(
         message.Content?.Headers.ContentLength > MaxSmallBodyBytes;
 
     private static TimeSpan GetStallTimeout(HttpRequestMessage message, Leader leader) =>
-        leader.Claim.WriteTimeout + StallMargin + (IsUpload(message) ? UploadSilenceTimeout : TimeSpan.Zero)
-        ?? Timeout.InfiniteTimeSpan;
+        leader.Claim.WriteTimeout + StallMargin + (IsUpload(message) ? UploadSilenceTimeout : TimeSpan.Zero);
 
     // HttpClient also throws a bare SocketException, if a connection is reset just after it was accepted.
     private static bool IsConnectionFailure(Exception e) => e is HttpRequestException || e.IsConnectionFailure();

@@ -35,6 +35,6 @@ internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
 /// <param name="Address">The node's HTTP address, as resolved by service discovery.</param>
 /// <param name="RedisEndPoint">Null if the node has no Redis listener.</param>
 /// <param name="RedisUsesTls">Whether the Redis listener requires TLS.</param>
-/// <param name="WriteTimeout">How long it lets a request wait for its quorum; null if its release does not say.</param>
+/// <param name="WriteTimeout">How long it lets a request wait for its quorum.</param>
 internal sealed record LeaderClaim(
-    string NodeId, long Term, Uri Address, DnsEndPoint? RedisEndPoint, bool RedisUsesTls, TimeSpan? WriteTimeout);
+    string NodeId, long Term, Uri Address, DnsEndPoint? RedisEndPoint, bool RedisUsesTls, TimeSpan WriteTimeout);

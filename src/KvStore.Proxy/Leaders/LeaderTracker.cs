@@ -144,15 +144,15 @@ internal sealed class LeaderTracker(
         {
             var resolved = await resolver.ResolveAsync(address, stopping);
             var info = await Nodes.GetInfoAsync(resolved, isLoadBalancer: isJoinUrl, stopping);
-            if (!info.HasReceipts)
+            if (info.WriteTimeout is not { } writeTimeout)
             {
-                throw new NodeException("Its build is too old, and would execute a repeated write twice. Upgrade it.");
+                throw new NodeException("Its release is too old for this proxy. See docs/how-to/upgrade.md.");
             }
 
             var report = NodeReport.From(info);
             var redis = info.RedisListener is { } listener ? new DnsEndPoint(resolved.IdnHost, listener.Port) : null;
             var usesTls = info.RedisListener is { UsesTls: true };
-            var claim = new LeaderClaim(report.Id, report.Term, resolved, redis, usesTls, info.WriteTimeout);
+            var claim = new LeaderClaim(report.Id, report.Term, resolved, redis, usesTls, writeTimeout);
             Record(address, report, report.IsLeader ? (claim, info.CommitIndex) : null);
             return null;
         }

@@ -15,10 +15,6 @@ public sealed record ClusterSettings(int WriteQuorum, int MinDelayMs, int MaxDel
     /// <summary>
     /// Whether the operator has not chosen <see cref="WriteQuorum"/>, which therefore follows the number of voters.
     /// </summary>
-    /// <remarks>
-    /// An earlier release drops this property from the entries that it stores. W then keeps its value, as it always
-    /// did in that release.
-    /// </remarks>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsWriteQuorumDefault { get; init; }
 }

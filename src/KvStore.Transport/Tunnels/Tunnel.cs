@@ -27,6 +27,9 @@ public sealed class Tunnel(
     /// <summary>How often the opening side sends a heartbeat.</summary>
     public static readonly TimeSpan HeartbeatInterval = TimeSpan.FromMilliseconds(500);
 
+    // It is shorter than a proxy's wait for the answer to its handshake.
+    private static readonly TimeSpan FirstHeartbeatTimeout = TimeSpan.FromSeconds(3);
+
     private const int HeartbeatStreamId = 0;
     private const int HeaderBytes = 1 + (2 * sizeof(int));
     private const int ReceiveBufferBytes = 32 << 10;
@@ -43,6 +46,7 @@ public sealed class Tunnel(
 
     private readonly ConcurrentDictionary<int, TunnelStream> _streams = [];
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _firstHeartbeat = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long _heartbeatCount;
     private int _silentIntervals; // Counted rather than timed, so that a pause of this process does not count.
 
@@ -68,7 +72,7 @@ public sealed class Tunnel(
     /// <summary>Whether the connection has ended. This is true before any stream ends for that reason.</summary>
     public bool IsClosed => Volatile.Read(ref _isClosed);
 
-    /// <summary>How many heartbeats or echoes have arrived. It stays 0 if the other side's release has none.</summary>
+    /// <summary>How many heartbeats or echoes have arrived.</summary>
     public long HeartbeatCount => Volatile.Read(ref _heartbeatCount);
 
     /// <summary>The clock of the heartbeats.</summary>
@@ -81,6 +85,16 @@ public sealed class Tunnel(
     /// <exception cref="InvalidDataException">The other side has violated the protocol.</exception>
     public Task RunAsync() =>
         Task.WhenAll(CloseAfterAsync(SendAsync()), CloseAfterAsync(ReceiveAsync()), CloseAfterAsync(WatchAsync()));
+
+    /// <summary>Returns whether the other side has stayed connected for a while without any heartbeat.</summary>
+    /// <remarks>The opening side sends one when it starts, but its first streams can precede that.</remarks>
+    public async ValueTask<bool> LacksHeartbeatsAsync()
+    {
+        Task arrivedOrClosed = Task.WhenAny(_firstHeartbeat.Task, _closed.Task);
+        await arrivedOrClosed.WaitAsync(FirstHeartbeatTimeout, Time)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return HeartbeatCount == 0 && !IsClosed;
+    }
 
     /// <summary>Opens a stream. It can be written at once.</summary>
     /// <param name="account">Is charged for the stream's buffers, until the stream is disposed.</param>
@@ -213,7 +227,7 @@ public sealed class Tunnel(
     {
         var maxSilentIntervals = TcpKeepAlive.SilenceTimeout / HeartbeatInterval;
         var sentCount = 0L;
-        while (!IsClosed && (HeartbeatCount == 0 || Interlocked.Increment(ref _silentIntervals) <= maxSilentIntervals))
+        while (!IsClosed && Interlocked.Increment(ref _silentIntervals) <= maxSilentIntervals)
         {
             if (accept is null && sentCount == HeartbeatCount)
             {
@@ -324,6 +338,7 @@ public sealed class Tunnel(
                 break;
             case TunnelFrame.Acknowledge when streamId == HeartbeatStreamId:
                 Interlocked.Increment(ref _heartbeatCount);
+                _firstHeartbeat.TrySetResult();
                 if (accept is not null)
                 {
                     SendHeartbeat();

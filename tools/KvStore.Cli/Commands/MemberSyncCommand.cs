@@ -60,8 +60,7 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
         };
         var goal = new MembershipGoal(wanted, member => wanted.All(node => node.Id != member.Id), writeQuorum)
         {
-            UsesDefaultWriteQuorum = quorumText == DefaultWriteQuorum
-                || (quorumText is not null && Context.IsWriteQuorumDefault),
+            UsesDefaultWriteQuorum = quorumText == DefaultWriteQuorum,
             SkipsCatchUp = Parsed.GetValue(_skipCatchUp),
         };
         client.WaitsForStartup = true;

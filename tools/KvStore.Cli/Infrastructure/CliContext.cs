@@ -44,12 +44,6 @@ internal sealed class CliContext(Func<string, string?> environment, TextWriter o
 
     public bool HasBackupUrl => Read(settings => settings.GetString(BackupSettingException.UrlSetting)) is not null;
 
-    /// <summary>
-    /// Whether the number after <c>--write-quorum</c> stands for the default. The Helm chart says so in a variable,
-    /// because it also runs earlier releases of this tool, which reject <c>--write-quorum default</c>.
-    /// </summary>
-    public bool IsWriteQuorumDefault => environment("WRITE_QUORUM_IS_DEFAULT") == "true";
-
     /// <summary>Whether the tool runs with the environment of a shard's node, as in its container.</summary>
     public bool IsOnShard => !string.IsNullOrEmpty(environment("SHARDS"));
 

@@ -49,12 +49,10 @@ spec:
           {{- else }}
           command: [kvstore, member, sync, --max-time, "86400"]
           {{- end }}
-          # The image may be of an earlier release, which takes only a number and ignores WRITE_QUORUM_IS_DEFAULT.
-          args: [$(NODES), --write-quorum, {{ include "kvstore.writeQuorum" $ | quote }}]
+          args: [$(NODES), --write-quorum, {{ include "kvstore.chosenWriteQuorum" $ | default "default" | quote }}]
           # Argo CD runs the first hook before the installation too, when nothing that it refers to exists.
           env:
             - {name: NODES, value: {{ include "kvstore.nodes" $ | quote }}}
-            - {name: WRITE_QUORUM_IS_DEFAULT, value: {{ kindIs "invalid" $.Values.writeQuorum | quote }}}
             - {name: REPLICAS, value: {{ int $.Values.replicas | quote }}}
             - name: INSTALLED_REPLICAS
               valueFrom: {configMapKeyRef: {name: {{ $fullname }}, key: replicas, optional: true}}

@@ -10,7 +10,7 @@ namespace KvStore.Node.Sharding;
 /// As between the nodes of one shard, delivery is at most once: a failed request is not repeated, and a shard that is
 /// too far behind loses messages. No publisher ever waits.
 /// </remarks>
-internal sealed class MessageForwarder(ShardRouter router, ShardMonitor monitor, ShardClient client) : BackgroundService
+internal sealed class MessageForwarder(ShardRouter router, ShardClient client) : BackgroundService
 {
     private const int MaxQueuedBytes = 32 << 20;
 
@@ -93,22 +93,17 @@ internal sealed class MessageForwarder(ShardRouter router, ShardMonitor monitor,
         return _outboxes[shard];
     }
 
-    // A shard that has been removed can have subscribers until it is shut down.
-    private bool MayHaveSubscribers(string shard) => router.IsMember(shard)
-        || monitor.Polls.Any(poll =>
-            poll is { Error: null, Map: { } map } && map.Self == shard && map.Id == router.Map?.Id);
-
     private async Task SendAllAsync(Outbox outbox, CancellationToken stoppingToken)
     {
         while (await outbox.WaitAsync(stoppingToken))
         {
             var (body, count) = outbox.DequeueBatch();
-            if (!MayHaveSubscribers(outbox.Shard))
+            if (!router.IsMember(outbox.Shard))
             {
                 continue;
             }
 
-            if (router is not { Problem: null, Map: { } map }
+            if (router is not { Membership: ShardMembership.Member, Problem: null, Map: { } map }
                 || router.Locate(outbox.Shard, out var address) is not null)
             {
                 outbox.OnDropped(count);
@@ -117,7 +112,7 @@ internal sealed class MessageForwarder(ShardRouter router, ShardMonitor monitor,
 
             try
             {
-                await client.PublishAsync(address!.PeerUrl, map.Id, body, stoppingToken);
+                await client.PublishAsync(address!.PeerUrl, map.Id, map.Self, body, stoppingToken);
             }
             catch (NodeException)
             {

@@ -54,6 +54,20 @@ internal sealed class ShardRouter(
     /// <summary>The visible slot map; null until the shard has its slots.</summary>
     public SlotMap? Map => store.State.Visible.Catalog.Slots;
 
+    /// <summary>Whether this shard belongs to the cluster. It is read for every request.</summary>
+    /// <remarks>A shard joins in the entry that replaces its users, so read this first, and the users second.</remarks>
+    public ShardMembership Membership => Map switch
+    {
+        null => ShardMembership.Joining,
+        var map when !IsConfirmed(map) => ShardMembership.Joining,
+        var map when map.IsReplaced || IsRemoved(map) => ShardMembership.Former,
+        _ => ShardMembership.Member,
+    };
+
+    /// <summary>What a client is told whose request is refused because of the <see cref="Membership"/>.</summary>
+    public string NonMemberMessage =>
+        Problem ?? $"{options.Name} is no member of the cluster. Connect to another shard.";
+
     /// <summary>What the last check of all shards has found.</summary>
     public SetupReport Setup
     {
@@ -213,6 +227,20 @@ internal sealed class ShardRouter(
         return problem is not null ? $"CLUSTERDOWN {problem}"
             : owner is not null ? $"MOVED {slot} {owner.RedisAddress}"
             : RequestSlots.FindRefusal(command, request);
+    }
+
+    // Unlike SlotMap.Shards, this allocates nothing for a member.
+    private static bool IsRemoved(SlotMap map)
+    {
+        for (var i = 0; i < map.Members.Count; i++)
+        {
+            if (map.Members[i] is { IsRemoved: true } member && member.Name == map.Self)
+            {
+                return !map.HasSlots(map.Self);
+            }
+        }
+
+        return false;
     }
 
     private string? FindProblem(SlotMap? map) => Setup.Problem ?? FindMismatch(options, map) ?? map switch

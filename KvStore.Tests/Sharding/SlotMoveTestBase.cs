@@ -7,6 +7,8 @@ namespace KvStore.Tests.Sharding;
 /// <summary>Adds a second shard to one that has all slots. The hash tag a then moves, and b stays.</summary>
 public abstract class SlotMoveTestBase : IAsyncLifetime
 {
+    protected const string OperatorLogin = $"AUTH default \"{TestShard.Secret}\"";
+
     protected SlotMoveTestBase()
     {
         Source = new("shard1", configure: ConfigureSource);
@@ -46,6 +48,14 @@ public abstract class SlotMoveTestBase : IAsyncLifetime
         var replies = await client.ExecutePipelineAsync(commands);
         Assert.DoesNotContain(replies, reply => reply.StartsWith('-'));
         return replies;
+    }
+
+    /// <summary>Makes the target a member without slots. Only then does it keep a setting of its own.</summary>
+    private protected async Task JoinAsync()
+    {
+        await Source.Nodes.Leader.Services.GetRequiredService<SlotMover>()
+            .Members.AddAsync(Target.Name, Target.Entry, CancellationToken.None);
+        await Target.WaitForAsync("EVAL \"return 'joined'\" 0", "$6 joined");
     }
 
     private protected Task<CliResult> AddAsync() =>

@@ -63,12 +63,12 @@ public sealed class SlotMoveTests : SlotMoveTestBase
         Assert.Equal(Moved, await Source.Primary.ExecuteAsync("GET a"));
         (await Source.RunToolAsync("shard remove shard2")).AssertSuccess();
         Assert.Equal(expected, await RunAsync(Source, reads));
-        Assert.Equal([":0"], await RunAsync(Target, "DBSIZE"));
+        Assert.Equal(["+OK", ":0"], await RunAsync(Target, OperatorLogin, "DBSIZE"));
         Assert.DoesNotContain("\"name\":\"shard2\"", $"{await Source.Primary.GetJsonAsync("/shards")}");
     }
 
     [Fact]
-    public async Task A_new_shard_gets_the_users_and_settings_but_keeps_its_functions_and_publishes_no_events()
+    public async Task A_new_shard_gets_the_users_settings_and_functions_once_and_publishes_no_events()
     {
         const string Load =
             "FUNCTION LOAD REPLACE \"#!lua name=lib\nredis.register_function('f', function() return N end)\"";
@@ -130,6 +130,7 @@ public sealed class SlotMoveTests : SlotMoveTestBase
     public async Task A_target_without_room_for_the_slots_refuses_before_anything_is_copied()
     {
         await RunAsync(Source, "SETRANGE a 3000000 x", "SETRANGE b 3000000 x");
+        await JoinAsync();
         await RunAsync(Target, "CONFIG SET maxmemory 2mb");
         StopsAt = response => response.Rows is not null;
 
@@ -144,7 +145,7 @@ public sealed class SlotMoveTests : SlotMoveTestBase
     public async Task A_shard_has_the_users_of_the_cluster_whenever_it_joins()
     {
         await RunAsync(Source, "ACL SETUSER old");
-        await RunAsync(Target, "ACL SETUSER intruder");
+        await RunAsync(Target, OperatorLogin, "ACL SETUSER intruder");
         (await AddAsync()).AssertSuccess();
         Assert.Equal(await RunAsync(Source, "ACL USERS"), await RunAsync(Target, "ACL USERS"));
         (await Source.RunToolAsync("shard remove shard2")).AssertSuccess();
@@ -222,6 +223,7 @@ public sealed class SlotMoveTests : SlotMoveTestBase
     [Fact]
     public async Task A_key_that_outgrows_the_target_during_the_copy_cancels_the_move()
     {
+        await JoinAsync();
         await RunAsync(Target, "CONFIG SET maxmemory 1mb");
         var adding = await AddUntilAsync(response => response.Index > 0);
         await RunAsync(Source, "SETRANGE a 2999999 x");
@@ -303,6 +305,7 @@ public sealed class SlotMoveTests : SlotMoveTestBase
     [Fact]
     public async Task The_changes_after_a_handover_by_a_late_pull_may_exceed_maxmemory()
     {
+        await JoinAsync();
         await RunAsync(Target, "CONFIG SET maxmemory 1mb");
         var index = 0L;
         var adding = await AddUntilAsync(response => (index = response.Index) > 0);

@@ -36,12 +36,14 @@ public sealed class ShardClient(NodeClient nodes)
     /// <summary>Passes pub/sub messages on to the subscribers of a shard.</summary>
     /// <param name="leader">The shard's leader or primary endpoint.</param>
     /// <param name="mapId">The sender's <see cref="ShardInfo.MapId"/>. A shard with another one refuses.</param>
+    /// <param name="sender">The sender's name. A shard that knows of its removal refuses.</param>
     /// <param name="messages">Each channel and its message, both after a 32-bit big-endian length.</param>
     /// <param name="cancellationToken">Cancels the request.</param>
     public Task PublishAsync(
-        Uri leader, string mapId, ReadOnlyMemory<byte> messages, CancellationToken cancellationToken)
+        Uri leader, string mapId, string sender, ReadOnlyMemory<byte> messages, CancellationToken cancellationToken)
     {
-        var request = nodes.Post(leader, $"/admin/shard/messages?map_id={Uri.EscapeDataString(mapId)}");
+        var query = $"map_id={Uri.EscapeDataString(mapId)}&sender={Uri.EscapeDataString(sender)}";
+        var request = nodes.Post(leader, $"/admin/shard/messages?{query}");
         request.Content = new ReadOnlyMemoryContent(messages);
         return SendAsync(request, cancellationToken);
     }

@@ -63,7 +63,7 @@ internal static class ReadEndpoints
                 $"The parameter 'latest' must be true or false, but is '{ApiProblem.Truncate(latest)}'.");
         }
 
-        var caller = Caller.Authenticate(context);
+        var caller = Caller.Authenticate(context, isRouted: true);
         var session = SessionToken.Read(context);
         var precondition = Precondition.Read(context.Request.Headers);
         var key = context.GetKey();

@@ -93,7 +93,7 @@ internal sealed class WriteEndpoints(
         }
 
         var startedAt = time.GetTimestamp();
-        var caller = Caller.Authenticate(context);
+        var caller = Caller.Authenticate(context, isRouted: true);
         var request = await readRequest(context);
         var heldAt = time.GetTimestamp();
         await context.WaitForHandoverAsync(request.Writes[0].Key);

@@ -1,5 +1,6 @@
 using KvStore.Node.Configuration;
 using KvStore.Node.Redis;
+using KvStore.Node.Sharding;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Transport;
@@ -11,7 +12,7 @@ namespace KvStore.Node.Http;
 /// Basic authentication (RFC 7617), or with the default user's password as a bearer token. A request needs the
 /// permissions of the equivalent Redis command.
 /// </summary>
-internal sealed class Caller(HttpContext context, UserStore users)
+internal sealed class Caller(HttpContext context, UserStore users, bool isRouted = false)
 {
     private User _user = users.Operator;
     private UserSnapshot? _snapshot; // The users as they were before the check; null for the cluster secret.
@@ -26,14 +27,17 @@ internal sealed class Caller(HttpContext context, UserStore users)
     /// Identifies the sender of a request. The caller is unrestricted if there is neither a password nor an ACL
     /// user, or if the request presents the cluster secret.
     /// </summary>
+    /// <param name="isRouted">
+    /// Whether the request is redirected by its keys, which is all that a shard that is no member does for a client.
+    /// </param>
     /// <exception cref="ApiException">
     /// 401: credentials are required, and are missing or wrong. 421: none are required, and a foreign web page may have
-    /// sent the request. 503: the node is catching up, or has no room for another client.
+    /// sent the request. 503: the node is catching up or has no room for another client, or its shard is no member.
     /// </exception>
-    public static Caller Authenticate(HttpContext context)
+    public static Caller Authenticate(HttpContext context, bool isRouted = false)
     {
         var users = context.RequestServices.GetRequiredService<UserStore>();
-        var caller = new Caller(context, users);
+        var caller = new Caller(context, users, isRouted);
         caller.Identify();
         if (!HttpAdmission.TryAdmit(context, isOperator: caller._user == users.Operator))
         {
@@ -250,8 +254,16 @@ internal sealed class Caller(HttpContext context, UserStore users)
             return;
         }
 
+        var router = context.RequestServices.GetService<ShardRouter>();
+        var isRefused = !isRouted && router is { Membership: not ShardMembership.Member };
         _snapshot = users.Current;
         _user = AuthenticateUser(context, users);
+        if (isRefused && !PresentsSecret(context, users))
+        {
+            ReportGuess();
+            throw new ApiException(ApiProblem.Unavailable(router!.NonMemberMessage));
+        }
+
         if (!_user.HasNoPassword || _user == users.Operator)
         {
             return;

@@ -1,5 +1,6 @@
 using KvStore.Commands;
 using KvStore.Node.Replication;
+using KvStore.Node.Sharding;
 using KvStore.Resp;
 using KvStore.Storage;
 
@@ -11,8 +12,8 @@ namespace KvStore.Node.Redis;
 /// </summary>
 /// <remarks>
 /// As in Redis, a login outlasts its password. The exception is a provisional login, which has proved nothing: one as a
-/// default user without a password, or on a node that may have missed a change. It lasts only while its user accepts
-/// the password that it presented.
+/// default user without a password, on a node that may have missed a change, or on a shard that is no member. It lasts
+/// only while its user accepts the password that it presented.
 /// </remarks>
 internal sealed class AclSession(RedisConnection connection)
 {
@@ -37,6 +38,12 @@ internal sealed class AclSession(RedisConnection connection)
 
     /// <summary>The credentials of a relayed client, which its proxy presents again after a failover.</summary>
     public (string UserName, byte[] Password)? Credentials { get; private set; }
+
+    /// <summary>Whether the client has presented the cluster secret.</summary>
+    public bool IsOperator => User == _users.Operator;
+
+    /// <summary>The shard's membership when the current request began. <see cref="User"/> is no older.</summary>
+    public ShardMembership Membership { get; private set; }
 
     private string CatchingUpError => $"LOADING {_users.CatchingUpMessage}";
 
@@ -79,14 +86,16 @@ internal sealed class AclSession(RedisConnection connection)
         }
 
         // A client that is not admitted yet has found no room, which the operator would have.
-        if (_users.MayBeGuess(user, password) && (user.DiffersFromOperator || !connection.Ticket.IsAdmitted))
+        var isMember = Membership == ShardMembership.Member;
+        var differsFromOperator = user.DiffersFromOperator || !isMember || !connection.Ticket.IsAdmitted;
+        if (_users.MayBeGuess(user, password) && differsFromOperator)
         {
             connection.Ticket.OnLoginFailed();
         }
 
         connection.Admit(user);
         var isOpen = user != _users.Operator && user is { Name: User.DefaultName, HasNoPassword: true };
-        var isProvisional = !isInSync || isOpen;
+        var isProvisional = !isInSync || !isMember || isOpen;
         _provisionalPassword = null; // Another thread must not check one user against the other's password.
         User = user;
         _provisionalPassword = isProvisional ? password.ToArray() : null;
@@ -148,10 +157,12 @@ internal sealed class AclSession(RedisConnection connection)
     public void BeginRequest()
     {
         // A node that catches up can show a change of the users at the same instant as much later data. The cached
-        // users follow a moment later, which is too late.
+        // users follow a moment later, which is too late. So it is for a shard that has just joined.
+        var membership = connection.Server.Shards?.Membership ?? ShardMembership.Member;
         var isOutOfSync = !_catchUp.IsInSync;
-        if (isOutOfSync || _wasOutOfSync)
+        if (isOutOfSync || _wasOutOfSync || membership != Membership)
         {
+            Membership = membership;
             _wasOutOfSync = isOutOfSync;
             _ = _users.Current;
         }

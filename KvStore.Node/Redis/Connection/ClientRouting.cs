@@ -28,7 +28,7 @@ internal sealed class ClientRouting(RedisConnection connection, ShardRouter rout
         if (router.Route(command, request) is not { } error)
         {
             ForgetAbortedWatch(command, request);
-            return command.Name switch
+            return FindNonMemberRefusal(command, request) ?? command.Name switch
             {
                 "unwatch" => EndWatch(),
                 "exec" when connection.Multi?.Slot >= 0 && router.Problem is { } problem => $"CLUSTERDOWN {problem}",
@@ -83,6 +83,11 @@ internal sealed class ClientRouting(RedisConnection connection, ShardRouter rout
             connection.Replies.Add(Reply.Push("sunsubscribe", channel.Memory, channels.Count));
         }
     }
+
+    private string? FindNonMemberRefusal(Command command, Arguments request) =>
+        connection.Session is { Membership: not ShardMembership.Member and var membership, IsOperator: false }
+            ? NonMemberRequests.FindRefusal(router, membership, command, request)
+            : null;
 
     // The client has run that transaction again on the new owner, and never ends its watch here.
     private void ForgetAbortedWatch(Command command, Arguments request)

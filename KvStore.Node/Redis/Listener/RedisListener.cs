@@ -1,4 +1,5 @@
 using KvStore.Node.ExactlyOnce;
+using KvStore.Node.Sharding;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 
@@ -62,6 +63,7 @@ internal sealed class RedisListener(RedisServer server, ListenerFactory listener
                 new IdleClientSweeper(server).RunAsync(stopping),
                 new RelaySweeper(server).RunAsync(stopping),
                 CloseUnauthorizedClientsAsync(stopping),
+                CloseClientsOfFormerShardAsync(stopping),
                 WakeRefusedClientsAsync(stopping),
                 KeyspaceNotifications.RunAsync(server.Loop, server.Store, server.Node.CatchUp, server.PubSub, stopping),
                 server.Tracking.RunAsync(stopping));
@@ -188,6 +190,24 @@ internal sealed class RedisListener(RedisServer server, ListenerFactory listener
 
             await server.Loop.ReadWhenAsync(_ => catchUp.IsCatchingUp, static _ => true, stopping);
         }
+    }
+
+    // A subscriber would wait in vain on a shard that has left. The other clients stay to be redirected, but only until
+    // the shard is added again, because the cluster may have revoked their logins meanwhile.
+    private async Task CloseClientsOfFormerShardAsync(CancellationToken stopping)
+    {
+        while (server.Shards is { } router)
+        {
+            await server.Loop.ReadWhenAsync(_ => HasLeft(), static _ => true, stopping);
+            Close(static client => client.Subscriber is { IsActive: true });
+            await server.Loop.ReadWhenAsync(_ => !HasLeft(), static _ => true, stopping);
+            Close(static client => !client.Session.IsOperator);
+
+            bool HasLeft() => router.Membership == ShardMembership.Former;
+        }
+
+        void Close(Func<RedisConnection, bool> predicate) =>
+            server.Connections.Where(predicate).ToList().ForEach(connection => connection.Kill());
     }
 
     // As in Redis, a client is disconnected when its user is deleted or loses access to a subscribed channel.

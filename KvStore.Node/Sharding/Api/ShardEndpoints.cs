@@ -111,11 +111,18 @@ internal static class ShardEndpoints
     }
 
     private static async Task<IResult> PublishAsync(
-        HttpContext context, [FromQuery(Name = "map_id")] string? mapId, ShardRouter router, PubSubBroker broker)
+        HttpContext context,
+        [FromQuery(Name = "map_id")] string? mapId,
+        string? sender,
+        ShardRouter router,
+        PubSubBroker broker)
     {
-        if (mapId is null || mapId != router.Map?.Id)
+        // A sender that was removed while it was down does not know that yet. One of commit d99d124e gives no name.
+        if (router is not { Membership: ShardMembership.Member, Map: { } map }
+            || mapId != map.Id
+            || (sender is not null && map.FindMember(sender) is { IsRemoved: true }))
         {
-            return new ApiProblem(StatusCodes.Status409Conflict, "The sender is not a shard of this cluster.");
+            return new ApiProblem(StatusCodes.Status409Conflict, "The two shards are not members of one cluster.");
         }
 
         var body = await HttpMemory.Of(context).ReadBodyAsync(context, MessageCopies, isAdmitted: true);

@@ -56,7 +56,7 @@ public sealed class ReshardingTests(ITestOutputHelper output) : IAsyncLifetime
             key => Assert.Null(LinearizabilityChecker.FindViolation(key)));
         Assert.Equal(
             ballast, await Task.WhenAll(ballast.Select(async key => $"{await database.HashGetAsync(key, "field")}")));
-        Assert.Equal(":0", await _shards.Primaries[3].ExecuteAsync("DBSIZE"));
+        Assert.Equal(0, (await _shards.CreateClient().GetShardAsync(_shards.Primaries[3].Address, default)).Keys);
 
         Task<string> RunAsync(string file, params string[] arguments) =>
             ExternalScript.RunToEndAsync(file, arguments, $"redis://{seed.RedisAddress}", TimeSpan.FromMinutes(10));

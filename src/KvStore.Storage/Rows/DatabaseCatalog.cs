@@ -146,8 +146,17 @@ public sealed class DatabaseCatalog
         return new DatabaseCatalog(stored, Index);
     }
 
-    internal DatabaseCatalog WithKeyspaceEvents(KeyspaceEventFlags flags) =>
-        new(new StoredCatalog(_stored) { KeyspaceEvents = (int)flags }, Index);
+    internal DatabaseCatalog WithKeyspaceEvents(KeyspaceEventFlags? flags)
+    {
+        var stored = _stored.Clone();
+        stored.ClearKeyspaceEvents();
+        if (flags is not null)
+        {
+            stored.KeyspaceEvents = (int)flags;
+        }
+
+        return new DatabaseCatalog(stored, Index);
+    }
 
     internal DatabaseCatalog WithEviction(EvictionSettings settings)
     {

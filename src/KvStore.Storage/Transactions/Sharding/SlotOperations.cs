@@ -146,33 +146,18 @@ public static class SlotOperations
             select new MovedElement { Name = name, Value = ByteString.CopyFrom(row.Value.Span) };
     }
 
-    /// <summary>Adopts another shard's users and changed settings, and its functions if none are here.</summary>
+    /// <summary>Replaces all users, functions and changed settings with those of another shard.</summary>
     public static void ImportSettings(this Transaction txn, ShardSettings settings)
     {
         txn.ReplaceRows(ElementRow.UsersId, settings.Users);
-        if (txn.OpenReservedRows(ElementRow.FunctionsId).Count(KeyRange.All, limit: 1) == 0)
-        {
-            txn.ReplaceRows(ElementRow.FunctionsId, settings.Functions);
-        }
-
+        txn.ReplaceRows(ElementRow.FunctionsId, settings.Functions);
         var other = DatabaseCatalog.Decode(new StateRow(default, 0, settings.Catalog.Memory));
-        if (other.KeyspaceEvents is { } flags)
-        {
-            txn.SetKeyspaceEvents(flags);
-        }
-
-        if (other.Eviction.Encode().Any())
-        {
-            txn.PutCatalog(txn.Catalog.WithEviction(other.Eviction));
-        }
+        txn.PutCatalog(txn.Catalog.WithKeyspaceEvents(other.KeyspaceEvents).WithEviction(other.Eviction));
     }
 
     /// <summary>Makes a shard that was removed start like a new one, because it has missed the changes since.</summary>
-    public static void Rejoin(this Transaction txn)
-    {
-        txn.ReplaceRows(ElementRow.FunctionsId, []);
+    public static void Rejoin(this Transaction txn) =>
         txn.PutSlots(txn.Catalog.Slots! with { ConfirmedBy = "", IsCopy = true });
-    }
 
     /// <summary>Keeps a client's flush from taking rows that belong to the other shard of a move.</summary>
     /// <exception cref="ExecutionAbortedException">The slots are being handed over.</exception>

@@ -187,6 +187,10 @@ internal sealed record NodeOptions : ReplicaOptions
     public static int GetDefaultCacheMb(long? memoryLimitBytes) =>
         (int)Math.Clamp((memoryLimitBytes / 4 ?? NodeStore.DefaultCacheBytes) / BytesPerMb, MinCacheMb, MaxCacheMb);
 
+    /// <summary>Returns the variable that gives a parameter its default, such as <c>MAXMEMORY_DB1</c>.</summary>
+    public static string GetVariableName(EvictionParameter parameter) =>
+        parameter.Name.ToUpperInvariant().Replace('-', '_');
+
     /// <summary>Checks that a simulated lag satisfies 0 &lt;= min &lt;= max &lt; the write timeout.</summary>
     /// <returns>Null if it does; otherwise an error message.</returns>
     public static string? ValidateLag(long minMs, long maxMs, TimeSpan writeTimeout)
@@ -295,7 +299,7 @@ internal sealed record NodeOptions : ReplicaOptions
         var values = new List<(EvictionParameter, string)>();
         foreach (var parameter in EvictionParameter.All)
         {
-            var name = parameter.Name.ToUpperInvariant().Replace('-', '_');
+            var name = GetVariableName(parameter);
             var text = settings.GetString(name) ?? EvictionParameter.DefaultValue;
             if (parameter.IsValid(text))
             {

@@ -10,6 +10,9 @@ namespace KvStore.Client;
 /// <param name="nodes">Sends the requests, with the cluster's credentials.</param>
 public sealed class ShardClient(NodeClient nodes)
 {
+    /// <summary>The client for the requests that every node serves.</summary>
+    public NodeClient Nodes => nodes;
+
     /// <summary>Gets the state of a shard from its leader or its primary endpoint.</summary>
     public Task<ShardInfo> GetShardAsync(Uri leader, CancellationToken cancellationToken) =>
         nodes.SendAsync<ShardInfo>(nodes.Get(leader, "/admin/shard"), nodes.StatusTimeout, cancellationToken);

@@ -1,4 +1,5 @@
 using KvStore.Client;
+using KvStore.Node.Configuration;
 using KvStore.Node.Http;
 using KvStore.Node.Peers;
 using KvStore.Node.Redis;
@@ -34,6 +35,7 @@ internal static class ShardEndpoints
         SlotMover mover,
         ReadExecutor reads,
         NodeStatus node,
+        NodeOptions options,
         AdvertisedAddresses addresses,
         ServerStatistics statistics)
     {
@@ -59,6 +61,7 @@ internal static class ShardEndpoints
             router.Problem is { } problem ? router.Setup.Problem ?? moves.Problem ?? problem : null,
             [.. status.Peers.Where(peer => peer.State != NodeCondition.Healthy).Select(peer => peer.NodeId)])
         {
+            Settings = SharedSettings.Describe(options),
             Address = router.Options.Find(router.Options.Name)!.Entry,
             IsConverted = moves.Replica.Store.State.Visible.Catalog.AllowsSharding,
             Members = [.. map?.Shards ?? []],

@@ -156,7 +156,8 @@ public sealed class ShardRebalancer(
             }
         }
 
-        return infos;
+        var problem = await new NewShardCheck(client.Nodes, shards).FindProblemAsync(infos, leaving, cancellationToken);
+        return problem is null ? infos : throw Refuse(problem);
     }
 
     // Throws until all remaining shards know each other, and can take slots.

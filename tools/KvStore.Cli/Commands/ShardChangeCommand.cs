@@ -2,7 +2,9 @@ using System.CommandLine;
 using System.Net;
 using System.Security.Authentication;
 using System.Text.Json;
+using KvStore.Cli.Import;
 using KvStore.Cli.Infrastructure;
+using KvStore.Cli.Restore;
 using KvStore.Client;
 
 namespace KvStore.Cli.Commands;
@@ -34,7 +36,7 @@ internal sealed class ShardChangeCommand : ClusterCommand
     {
         Epilog = $"{Remarks}\n  kvstore shard {example} --dry-run\n  kvstore shard {example}";
         ExitCodes[ExitCode.Success] = "All shards have equally many slots, or --dry-run was given.";
-        ExitCodes[ExitCode.Failure] = "A shard is down or has no room, or a move was canceled.";
+        ExitCodes[ExitCode.Failure] = "A shard is down, has no room or has other settings, or a move was canceled.";
         AddOptions(_dryRun);
     }
 
@@ -66,6 +68,7 @@ internal sealed class ShardChangeCommand : ClusterCommand
         var cluster = CreateClient();
         var client = new ShardClient(cluster.Nodes);
         var shards = await FindPrimariesAsync(cluster, cancellationToken);
+        var memberCount = shards.Count;
         foreach (var text in Added is null ? [] : Parsed.GetRequiredValue(Added))
         {
             await AddAsync(client, shards, text, cancellationToken);
@@ -97,6 +100,11 @@ internal sealed class ShardChangeCommand : ClusterCommand
 
         _sinceStart.Start();
         await rebalancer.RunAsync(cancellationToken);
+        if (shards.Count > memberCount)
+        {
+            await WarnOfDifferencesAsync(cluster, cancellationToken);
+        }
+
         var next = leaving is [] ? "" : $" You can now stop {string.Join(", ", leaving)}.";
         WriteResult(
             new Result(plan, IsDone: true),
@@ -134,14 +142,6 @@ internal sealed class ShardChangeCommand : ClusterCommand
         try
         {
             var info = await WaitForShardAsync(client, url, cancellationToken);
-            var hasSlots = info.MapId is not null && info.Slots.Any(range => range.Shard == info.Name);
-            if ((info.MapId is null || !shards.ContainsKey(info.Name)) && (info.Keys > 0 || hasSlots))
-            {
-                throw new CliException(
-                    $"{info.Name} has keys or slots. A new shard needs empty data directories, so move the old ones "
-                    + $"away. {info.Problem}".TrimEnd());
-            }
-
             if (!shards.TryAdd(info.Name, url)
                 && (await client.GetShardAsync(shards[info.Name], cancellationToken)).ClusterId != info.ClusterId)
             {
@@ -151,6 +151,33 @@ internal sealed class ShardChangeCommand : ClusterCommand
         catch (NodeException e) when (e.StatusCode == HttpStatusCode.NotFound)
         {
             throw new CliException($"{text} is not the primary endpoint of nodes that have SHARD and SHARDS.", e);
+        }
+    }
+
+    // A new shard copies one member, so it may have a user that was deleted only on the others.
+    private async Task WarnOfDifferencesAsync(ClusterClient cluster, CancellationToken cancellationToken)
+    {
+        var connections = new List<(string Shard, RespClient Client)>();
+        try
+        {
+            var leader = (await cluster.GetStatusAsync(cancellationToken)).GetReachableLeader();
+            foreach (var (name, shard) in await FindShardsAsync(cluster, leader, cancellationToken) ?? [])
+            {
+                connections.Add((name, await new ClusterTarget(shard, Context, cancellationToken).ConnectAsync()));
+            }
+
+            if (ShardCommand.ListDifferentItems(connections) is [_, ..] items)
+            {
+                Context.WriteWarnings($"The shards differ in: {string.Join(", ", items)}. See kvstore shard diff.");
+            }
+        }
+        catch (Exception e) when (e is NodeException or CliException or IOException)
+        {
+            Context.WriteWarnings($"The users and functions were not compared; run kvstore shard diff. {e.Message}");
+        }
+        finally
+        {
+            connections.ForEach(connection => connection.Client.Dispose());
         }
     }
 

@@ -62,6 +62,10 @@ internal sealed class ShardCommand : ClusterCommand
                 """,
         };
 
+    /// <summary>Names the users, libraries and settings that are not the same on all shards.</summary>
+    public static List<string> ListDifferentItems(List<(string Shard, RespClient Client)> connections) =>
+        Compare(connections).ConvertAll(difference => difference.Item);
+
     protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
         var connections = new List<(string Shard, RespClient Client)>();

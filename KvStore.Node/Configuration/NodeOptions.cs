@@ -36,6 +36,9 @@ internal sealed record NodeOptions : ReplicaOptions
     /// <summary>The credentials for the other nodes' <c>/admin</c> endpoints; null if none are configured.</summary>
     public AuthenticationHeaderValue? AdminCredentials { get; init; }
 
+    /// <summary>Decides where this node may send credentials: its own, or those of a forwarded request.</summary>
+    public PlainTextGuard Guard => new([PeerUrl, .. JoinUrls, .. Addresses.Select(node => node.Address)]);
+
     /// <summary><c>PUBLIC_URL</c>: the URL at which clients reach this node; null for its listening address.</summary>
     public Uri? PublicUrl { get; init; }
 

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using System.Security.Authentication;
 using KvStore.Client;
 using KvStore.Node.Configuration;
 using KvStore.Transport;
@@ -59,8 +60,20 @@ internal sealed class NodeHttpClient(NodeOptions options, ServiceEndpointResolve
     }
 
     /// <summary>Resolves an address that may be a service discovery name.</summary>
-    public Task<Uri> ResolveAsync(Uri address, CancellationToken cancellationToken) =>
-        resolver.ResolveAsync(address, cancellationToken);
+    /// <exception cref="AuthenticationException">The <see cref="PlainTextGuard"/> refuses the result.</exception>
+    public async Task<Uri> ResolveAsync(Uri address, CancellationToken cancellationToken)
+    {
+        var resolved = await resolver.ResolveAsync(address, cancellationToken);
+        try
+        {
+            options.Guard.ThrowIfUnprotected(resolved);
+            return resolved;
+        }
+        catch (NodeException e)
+        {
+            throw new AuthenticationException(e.Message, e); // The callers report it like an untrusted certificate.
+        }
+    }
 
     /// <summary>Sends a request to a node. It fails as in <see cref="NodeClient.IsNetworkFailure"/>.</summary>
     /// <param name="request">The request, whose URI is relative to <paramref name="address"/>.</param>

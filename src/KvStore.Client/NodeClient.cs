@@ -23,6 +23,9 @@ public sealed class NodeClient(HttpMessageInvoker http)
     /// <summary>The credentials of every request that needs any; null for a cluster without them.</summary>
     public AuthenticationHeaderValue? Credentials { get; init; }
 
+    /// <summary>Decides where the <see cref="Credentials"/> may be sent.</summary>
+    public PlainTextGuard Guard { get; init; } = new();
+
     /// <summary>Tells the operator how to correct the credentials. If null, a 401 has the node's own message.</summary>
     public string? CredentialsHint { get; init; }
 
@@ -332,6 +335,11 @@ public sealed class NodeClient(HttpMessageInvoker http)
     {
         using var owned = request;
         var node = request.RequestUri!.GetLeftPart(UriPartial.Authority);
+        if (request.Headers.Authorization is not null)
+        {
+            Guard.ThrowIfUnprotected(request.RequestUri);
+        }
+
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(timeout);
         try

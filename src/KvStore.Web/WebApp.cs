@@ -165,6 +165,7 @@ internal static partial class WebApp
             new NodeClient(provider.GetRequiredService<IHttpClientFactory>().CreateClient(nameof(NodeClient)))
             {
                 Credentials = options.Credentials,
+                Guard = new(options.Seeds.Addresses),
                 CredentialsHint = "Start this page with the nodes' CLUSTER_SECRET or CLUSTER_SECRET_FILE or, if they "
                     + "have neither, their REDIS_PASSWORD.",
                 SuppressesTracing = true,

@@ -88,7 +88,7 @@ internal static class LeaderForwarding
         }
     }
 
-    // The credentials must not leave a cluster that uses TLS in plain text.
+    // A public URL with another scheme leads to something in front of the leader.
     private static Uri? GetFallbackUrl(RemoteNode leader, Uri address) =>
         NodeAddress.ParseUrl(leader.Url) is { } url && url != address && url.Scheme == address.Scheme ? url : null;
 

@@ -32,6 +32,7 @@ internal static class ShardServices
         services.AddSingleton(provider => new NodeClient(provider.GetRequiredService<HttpMessageInvoker>())
         {
             Credentials = options.AdminCredentials,
+            Guard = options.Guard,
             CredentialsHint = "Give all shards the same CLUSTER_SECRET.",
             OperationTimeout = PublishTimeout,
             SuppressesTracing = true,

@@ -59,6 +59,7 @@ public sealed record NodeResponse(Uri Address, ReplicationInfo Info)
         try
         {
             var info = await client.GetReplicationAsync(address, isLoadBalancer: false, cancellationToken);
+            client.Guard.Observe(info.Members);
             return (new NodeResponse(address, info), null);
         }
         catch (NodeException e)

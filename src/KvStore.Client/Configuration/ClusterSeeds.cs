@@ -5,6 +5,9 @@ namespace KvStore.Client;
 /// <param name="JoinUrls"><c>JOIN</c>: addresses that reach any node, such as that of a load balancer.</param>
 public sealed record ClusterSeeds(IReadOnlyList<NodeAddress> Nodes, IReadOnlyList<Uri> JoinUrls)
 {
+    /// <summary>All addresses, with those of <see cref="Nodes"/> first.</summary>
+    public IEnumerable<Uri> Addresses => Nodes.Select(node => node.Address).Concat(JoinUrls);
+
     /// <summary>Reads <c>NODES</c> and <c>JOIN</c>, of which at least one must be set.</summary>
     public static ClusterSeeds Read(SettingsReader settings)
     {

@@ -28,6 +28,7 @@ internal sealed class LeaderTracker(
     private static readonly TimeSpan VanishedAfter = TimeSpan.FromMilliseconds(900);
 
     private readonly HttpMessageInvoker _http = new(CreateHandler(options));
+    private readonly PlainTextGuard _guard = new(options.Seeds.Addresses);
     private readonly Lock _gate = new();
     private readonly ClusterDiscovery _discovery = new(options.Seeds);
 
@@ -143,6 +144,7 @@ internal sealed class LeaderTracker(
         try
         {
             var resolved = await resolver.ResolveAsync(address, stopping);
+            _guard.ThrowIfUnprotected(resolved); // A leader gets the proxy's credentials, and those of its clients.
             var info = await Nodes.GetInfoAsync(resolved, isLoadBalancer: isJoinUrl, stopping);
             if (info.WriteTimeout is not { } writeTimeout)
             {

@@ -58,6 +58,7 @@ internal abstract class ClusterCommand : LeafCommand
         var nodes = new NodeClient(Context.GetHttp())
         {
             Credentials = credentials,
+            Guard = new(addresses),
             CredentialsHint = CredentialsHint,
             StatusTimeout = timeout,
             OperationTimeout = timeout, // Repeating a change is safe, and the next attempt may find a new leader.

@@ -66,8 +66,7 @@ internal sealed class CliContext(Func<string, string?> environment, TextWriter o
             return null;
         }
 
-        var seeds = ClusterSeeds.Read(settings);
-        return [.. seeds.Nodes.Select(node => node.Address), .. seeds.JoinUrls];
+        return [.. ClusterSeeds.Read(settings).Addresses];
     });
 
     /// <summary>Returns the address of a single node in this container, whose image names the port, or null.</summary>

@@ -19,7 +19,7 @@ internal sealed class ClientRouting(RedisConnection connection, ShardRouter rout
 
     // It takes any error in a condition for "false". After a redirected EXEC, it fails the commands' tasks and yet
     // sends the commands again.
-    private bool IsStackExchangeRedis => connection.LibraryName.StartsWith("SE.Redis", StringComparison.Ordinal);
+    private bool IsStackExchangeRedis => connection.IsStackExchangeRedis;
 
     /// <summary>Returns the error for a request that this shard must not execute or queue; null if it may.</summary>
     /// <param name="wasAccepted">Whether a proxy repeats a request that an earlier leader has not redirected.</param>

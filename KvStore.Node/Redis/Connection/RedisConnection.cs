@@ -69,6 +69,9 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// <summary>Null unless the node belongs to a shard.</summary>
     public ClientRouting? Routing { get; }
 
+    /// <summary>Whether the client has named that library with <c>CLIENT SETINFO</c>.</summary>
+    public bool IsStackExchangeRedis => LibraryName.StartsWith("SE.Redis", StringComparison.Ordinal);
+
     /// <inheritdoc/>
     public MemoryAccount Account { get; }
 

@@ -9,6 +9,7 @@ internal enum Counter
     BytesOut,
     Reads,
     Writes,
+    SentinelLookups,
     KeyspaceHits,
     KeyspaceMisses,
 }

@@ -258,6 +258,7 @@ internal sealed class InfoReport(
             $"total_error_replies:{statistics.Errors.Sum(error => error.Value)}",
             $"total_write_executions:{server.Executor.WriteExecutions}",
             $"total_write_reexecutions:{server.Executor.WriteReexecutions}",
+            $"total_sentinel_lookups:{statistics[Counter.SentinelLookups]}",
         ];
     }
 

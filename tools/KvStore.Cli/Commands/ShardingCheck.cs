@@ -45,6 +45,12 @@ internal sealed partial class ShardingCheck(RespClient redis)
     [GeneratedRegex("""^\+\S+ \[\d+ (?<client>\S+)\](?: "(?<argument>(?:[^"\\]|\\.)*)")+""")]
     private static partial Regex MonitorLine();
 
+    [GeneratedRegex(@"cmdstat_(?<name>\w+):calls=(?<calls>\d+),.*failed_calls=(?<failed>\d+)")]
+    private static partial Regex CommandStatistics();
+
+    [GeneratedRegex(@"total_sentinel_lookups:(?<count>\d+)")]
+    private static partial Regex SentinelLookups();
+
     private static string GetName(Match line) => line.Groups["argument"].Captures[0].Value.ToUpperInvariant();
 
     private static ReadOnlyMemory<byte> Unescape(Capture argument) =>
@@ -54,7 +60,11 @@ internal sealed partial class ShardingCheck(RespClient redis)
     {
         var calls = redis.ExecuteOrThrow("INFO", "commandstats").ToText();
         AddIf(WasCalled("swapdb"), "SWAPDB has been used, and would be refused.");
-        AddIf(WasCalled("sentinel"), "A client finds the leader with SENTINEL, and would reach only one shard.");
+
+        // A node of commit d99d124e has no count that leaves out the probes of clients which need no Sentinel.
+        var lookups = SentinelLookups().Match(redis.ExecuteOrThrow("INFO", "stats").ToText());
+        var usesSentinel = lookups.Success ? lookups.Groups["count"].Value != "0" : WasCalled("sentinel");
+        AddIf(usesSentinel, "A client finds the leader with SENTINEL, and would reach only one shard.");
         AddIf(
             WasCalled("scan") || WasCalled("keys") || WasCalled("flushdb") || WasCalled("flushall"),
             "SCAN, KEYS or a flush has been used, and would have to be sent to every shard.");
@@ -69,8 +79,9 @@ internal sealed partial class ShardingCheck(RespClient redis)
                 .Any(library => library.Items![^1].ToText().Contains("no-cluster")),
             "A function has the flag no-cluster, and would be refused.");
 
-        bool WasCalled(string command) =>
-            calls.Contains($"cmdstat_{command}:") || calls.Contains($"cmdstat_{command}|");
+        // No application relies on a command that has always failed, as SENTINEL does on the primary endpoint.
+        bool WasCalled(string command) => CommandStatistics().Matches(calls).Any(line =>
+            line.Groups["name"].Value == command && line.Groups["calls"].Value != line.Groups["failed"].Value);
     }
 
     private void CheckCommands(List<Match> lines)

@@ -24,6 +24,13 @@ internal static class SentinelCommands
             "ERR unknown command 'SENTINEL': the primary endpoint follows the leader, and needs no Sentinel");
         connection.Calls.IsSentinelClient ??= true;
         var server = connection.Server;
+
+        // StackExchange.Redis sends SENTINEL MASTERS to every server, only to learn what kind it is.
+        if (!(connection.IsStackExchangeRedis && request.Is(1, "MASTERS"u8)))
+        {
+            server.Statistics.Add(Counter.SentinelLookups);
+        }
+
         var status = server.Status;
         var self = new Instance(server.Url, status.StoreId, status.LastIndex, SinceContact: TimeSpan.Zero);
         var peers = ReplicationView.GetConnectedVoters(server.Peers, status).ConvertAll(peer => new Instance(

@@ -96,6 +96,7 @@ internal static class ClusterResourceExtensions
             .WithPageCommands()
             .WithEnvironment("ASPIRE_DASHBOARD_URL", dashboardUrl ?? "")
             .WithEnvironment(context => context.EnvironmentVariables["WEB_TOKEN"] = token)
+            .WithEnvironment(context => AddOtherShardAddresses(cluster.Resource, context))
             .OnResourceReady((_, ready, _) => OnPageReadyAsync(cluster.Resource, ready.Services));
         cluster.OnResourceReady((_, ready, cancellationToken) =>
             AnnounceAsync(cluster.Resource, ready.Services, cancellationToken));
@@ -255,6 +256,20 @@ internal static class ClusterResourceExtensions
         }
 
         variables["NODES"] = list.Build();
+    }
+
+    // In run mode, the members of all shards have the same service names, so the page gets them with a prefix.
+    private static void AddOtherShardAddresses(KvStoreResource cluster, EnvironmentCallbackContext context)
+    {
+        if (context.ExecutionContext.IsPublishMode)
+        {
+            return;
+        }
+
+        foreach (var node in cluster.Shards.Where(shard => !shard.IsRoot).SelectMany(shard => shard.AllNodes))
+        {
+            context.EnvironmentVariables[$"services__{node.QualifiedId}__http__0"] = node.HttpEndpoint;
+        }
     }
 
     // The container that replaces a node in publish mode shares the node's annotations.

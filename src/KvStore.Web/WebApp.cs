@@ -44,6 +44,8 @@ internal static partial class WebApp
             new LoginMiddleware(options, provider.GetRequiredService<LoginThrottle>(), TimeProvider.System));
         builder.Services.AddSingleton<ClusterMonitor>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<ClusterMonitor>());
+        builder.Services.AddSingleton<ShardMonitors>();
+        builder.Services.AddHostedService(provider => provider.GetRequiredService<ShardMonitors>());
         builder.Services.AddHostedService(provider =>
         {
             var monitor = provider.GetRequiredService<ClusterMonitor>();

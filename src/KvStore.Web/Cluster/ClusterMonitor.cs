@@ -16,6 +16,7 @@ internal sealed class ClusterMonitor : BackgroundService
     private readonly NodeClient _client;
     private readonly ConcurrentDictionary<Uri, Poll> _polls = [];
     private readonly Lock _failoverLock = new();
+    private long _shownAt;
     private long _unshardedTerm = -1; // Without shards, one question in each term is enough.
 
     public ClusterMonitor(ClusterDiscovery discovery, NodeClient client)
@@ -28,6 +29,9 @@ internal sealed class ClusterMonitor : BackgroundService
     /// <summary>Raised on a thread-pool thread each time <see cref="Current"/> is replaced.</summary>
     public event Action? Changed;
 
+    /// <summary>Gives a member the URL at which the page reaches it.</summary>
+    public Func<MemberInfo, MemberInfo> MapMember { get; init; } = member => member;
+
     /// <summary>The latest view of the cluster.</summary>
     public ClusterStatus Current { get; private set; }
 
@@ -39,6 +43,12 @@ internal sealed class ClusterMonitor : BackgroundService
 
     /// <summary>The measured and expected latency of each write quorum.</summary>
     public QuorumLatencyTracker Latencies { get; } = new();
+
+    private bool IsShown =>
+        Changed is not null || Stopwatch.GetElapsedTime(Volatile.Read(ref _shownAt)) < IdlePollInterval;
+
+    /// <summary>Keeps the polls frequent for a moment, for a page that does not handle <see cref="Changed"/>.</summary>
+    public void OnShown() => Volatile.Write(ref _shownAt, Stopwatch.GetTimestamp());
 
     /// <summary>Isolates a node from its peers and records that in the failover timeline.</summary>
     /// <exception cref="NodeException">The node did not respond, or rejected the request.</exception>
@@ -106,7 +116,7 @@ internal sealed class ClusterMonitor : BackgroundService
                 var poll = await QueryAsync(address, cancellationToken);
                 _polls[address] = poll;
                 _discovery.Record(address, poll.Status is { } status ? NodeReport.From(status) : null);
-                await Task.Delay(Changed is null ? IdlePollInterval : PollInterval, cancellationToken);
+                await Task.Delay(IsShown ? PollInterval : IdlePollInterval, cancellationToken);
             }
         }
         finally
@@ -121,6 +131,7 @@ internal sealed class ClusterMonitor : BackgroundService
         {
             var isJoinUrl = _discovery.FindNodeId(address) is null;
             var status = await _client.GetReplicationAsync(address, isJoinUrl, cancellationToken);
+            status = status with { Members = [.. status.Members.Select(MapMember)] };
             var writes = status.Role == "leader" && !isJoinUrl
                 ? await _client.GetWriteStatisticsAsync(address, cancellationToken)
                 : null;

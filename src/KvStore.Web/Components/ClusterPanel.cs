@@ -15,6 +15,10 @@ public abstract class ClusterPanel : ComponentBase, IDisposable
     [Parameter]
     public ClusterStatus View { get; set; } = default!;
 
+    /// <summary>The name of the shard to show; null without shards.</summary>
+    [Parameter]
+    public string? Shard { get; set; }
+
     /// <summary>Sends the requests.</summary>
     [Inject]
     protected NodeClient Client { get; set; } = default!;
@@ -49,6 +53,29 @@ public abstract class ClusterPanel : ComponentBase, IDisposable
         }
 
         IsBusy = false;
+    }
+
+    /// <summary>Returns a key that <see cref="Shard"/> owns: the given one, or that with a number after it.</summary>
+    /// <exception cref="NodeException">The leader does not answer.</exception>
+    protected async Task<string> FindOwnedKeyAsync(string key)
+    {
+        const int MaxCandidates = 200;
+        if (Shard is null || View.Leader is not { } leader)
+        {
+            return key;
+        }
+
+        var shards = new ShardClient(Client);
+        foreach (var candidate in Enumerable.Range(2, MaxCandidates).Select(number => $"{key}{number}").Prepend(key))
+        {
+            var location = await shards.GetShardsAsync(leader.Address, Encoding.UTF8.GetBytes(candidate), PageClosed);
+            if (location?.KeyShard == Shard)
+            {
+                return candidate;
+            }
+        }
+
+        return key; // The shard has no slots, and a write says where the key belongs.
     }
 
     /// <summary>Schedules a render from any thread. The renderer handles any exception thrown by the render.</summary>

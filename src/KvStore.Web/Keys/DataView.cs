@@ -28,7 +28,11 @@ public sealed record DataView(
     /// <summary>Reads everything that a query asks for.</summary>
     /// <exception cref="NodeException">No node is reachable, or the source has failed.</exception>
     public static async Task<DataView> LoadAsync(
-        NodeClient nodes, ClusterStatus cluster, DataQuery query, CancellationToken cancellationToken)
+        NodeClient nodes,
+        ClusterStatus cluster,
+        Func<string?, ClusterStatus?> findShard,
+        DataQuery query,
+        CancellationToken cancellationToken)
     {
         var shards = query.Shard is null
             ? null
@@ -55,7 +59,6 @@ public sealed record DataView(
 
         return new DataView(query, source, keys, value, replicas) { ValueSource = valueSource, Shards = shards };
 
-        // Of another shard, the page knows only the leader behind its primary endpoint.
         async Task<ClusterStatus> GetShardAsync(string? name)
         {
             if (shards?.FindOther(name) is not { PeerUrl: var url })
@@ -63,6 +66,12 @@ public sealed record DataView(
                 return cluster;
             }
 
+            if (findShard(name) is { Leader: not null } monitored)
+            {
+                return monitored;
+            }
+
+            // The page may reach only the primary endpoint of another shard.
             var status = await nodes.GetReplicationAsync(url, isLoadBalancer: false, cancellationToken);
             var members = status.Members?.Where(member => member.Id == status.Id) ?? [];
             return new ClusterStatus([.. members.Select(member => new PolledNode(member, url, status))]);

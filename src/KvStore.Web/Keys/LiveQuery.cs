@@ -13,6 +13,9 @@ internal sealed class LiveQuery(NodeClient nodes, Func<ClusterStatus> getCluster
     /// <summary>The longest wait for a change. No watch reports the TTLs, other databases or nodes' health.</summary>
     public TimeSpan WatchTimeout { get; init; } = TimeSpan.FromSeconds(3);
 
+    /// <summary>Returns the nodes of a shard by its name, or null if they are unknown.</summary>
+    public Func<string?, ClusterStatus?> FindShard { get; init; } = _ => null;
+
     /// <summary>Returns the pause after a load. It is capped, because a load may only have waited for a node.</summary>
     public static TimeSpan GetPause(TimeSpan loadTime)
     {
@@ -29,7 +32,7 @@ internal sealed class LiveQuery(NodeClient nodes, Func<ClusterStatus> getCluster
             try
             {
                 var startedAt = Stopwatch.GetTimestamp();
-                var view = await DataView.LoadAsync(nodes, getCluster(), query, cancellationToken);
+                var view = await DataView.LoadAsync(nodes, getCluster(), FindShard, query, cancellationToken);
                 cancellationToken.ThrowIfCancellationRequested();
                 onResult(view);
                 await Task.Delay(GetPause(Stopwatch.GetElapsedTime(startedAt)), cancellationToken);

@@ -22,6 +22,16 @@ internal sealed class NewShardCheck(NodeClient nodes, IReadOnlyDictionary<string
             return null; // The cluster is starting.
         }
 
+        // A shard that was left behind by a restore, or declared lost, still takes itself for a member.
+        var owners = members.FindAll(shard => shard.Slots.Any(range => range.Shard == shard.Name));
+        var outdated = owners.Find(
+            shard => owners.Exists(other => other.Problem is null && !other.Members.Contains(shard.Name)));
+        if (outdated is not null)
+        {
+            return $"{outdated.Name} has old data of this cluster. To add it, move its data directories away, and "
+                + $"start it empty. {outdated.Problem}".TrimEnd();
+        }
+
         var names = members.SelectMany(member => member.Members).Concat(leaving);
         foreach (var added in shards.ExceptBy(names, shard => shard.Name))
         {

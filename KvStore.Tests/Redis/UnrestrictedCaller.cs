@@ -20,13 +20,17 @@ internal sealed class UnrestrictedCaller : IRedisCaller
 
     public LocalScriptCache LocalScripts => new(); // Tests share this caller, and must not share scripts.
 
-    // Each script gets a budget of its own, with room for the largest value.
-    public MemoryAccount Account =>
-        new MemoryBudget(400 << 20, TimeProvider.System, NullLogger<MemoryBudget>.Instance).Open(() => "", () => { });
+    /// <summary>The budget of all scripts. Without it, each gets its own, with room for the largest value.</summary>
+    public MemoryBudget? Budget { get; init; }
+
+    public MemoryAccount Account => (Budget ?? CreateBudget(400 << 20)).Open(() => "", () => { });
 
     public RunningScripts RunningScripts { get; } = new();
 
     public string? ReadOnlyError => null;
+
+    public static MemoryBudget CreateBudget(long bytes) =>
+        new(bytes, TimeProvider.System, NullLogger<MemoryBudget>.Instance);
 
     /// <summary>Finds and validates the command of a request, as a connection does.</summary>
     /// <exception cref="CommandException">The request is invalid.</exception>

@@ -26,11 +26,12 @@ public sealed class Script
 
     private static long _cacheBytes;
 
-    private Script(ReadOnlySpan<byte> source, bool isLibrary, string chunkName)
+    private Script(ReadOnlySpan<byte> source, bool isLibrary, string chunkName, Transaction txn)
     {
         string[] flags = isLibrary ? [] : ScriptHeader.ParseFlags(source);
         Name = isLibrary ? GetLibraryName(source) : RedisLibrary.ComputeSha1(source);
-        Code = LuaCompiler.Compile(DecodeCode(source), chunkName);
+        var text = DecodeCode(source);
+        Code = IScriptCaller.Run(txn, isLibrary, memory => LuaCompiler.Compile(text, chunkName, txn, memory));
         MaxConstantLength = GetMaxConstantLength(Code);
         IsLibrary = isLibrary;
         Flags = !isLibrary && source.StartsWith("#!"u8) ? flags : null;
@@ -80,7 +81,7 @@ public sealed class Script
         var chunkName = isLibrary ? LibraryChunkName : LuaCompiler.ScriptChunkName;
         try
         {
-            script = new Script(source, isLibrary, chunkName);
+            script = new Script(source, isLibrary, chunkName, txn);
         }
         catch (LuaCompileException e)
         {
@@ -89,7 +90,8 @@ public sealed class Script
         }
 
         // Clearing is simpler than LRU eviction, and the scripts in use are recompiled by their next call.
-        if (Interlocked.Add(ref _cacheBytes, Math.Max(memoryBytes, MinCacheEntryBytes)) > MaxCacheBytes)
+        var entryBytes = memoryBytes + (CountInstructions(script.Code) * HeapTracer.InstructionBytes);
+        if (Interlocked.Add(ref _cacheBytes, Math.Max(entryBytes, MinCacheEntryBytes)) > MaxCacheBytes)
         {
             Cache.Clear();
             CacheBySha1.Dictionary.Clear();
@@ -124,6 +126,9 @@ public sealed class Script
     // The line feed after a valid shebang stays, so that the code keeps its line numbers.
     private static string DecodeCode(ReadOnlySpan<byte> source) =>
         Encoding.Latin1.GetString(source.StartsWith("#!"u8) ? source[source.IndexOf((byte)'\n')..] : source);
+
+    private static long CountInstructions(Prototype function) =>
+        function.Code.Length + function.ChildPrototypes.ToArray().Sum(CountInstructions);
 
     private static int GetMaxConstantLength(Prototype function)
     {

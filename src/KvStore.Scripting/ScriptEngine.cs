@@ -16,6 +16,7 @@ namespace KvStore.Scripting;
 public sealed class ScriptEngine
 {
     private const int MaxPooledStackSlots = 10_000;
+    private const int ErrorBytesPerCharacter = 7; // A message is copied three times, and then encoded.
 
     // EVAL and FCALL requests have the form: command, script, key count, keys..., arguments...
     private const int FirstKeyIndex = 3;
@@ -66,9 +67,6 @@ public sealed class ScriptEngine
 
         txn.Budget.RequireDedicatedThreadIfLarge(request.ByteCount);
         txn.CopiesSlices = txn.Budget.MaxSteps == long.MaxValue; // A shared thread ends the script soon enough.
-        var firstArgumentIndex = FirstKeyIndex + keyCount;
-        var keys = ToLuaArray(request, FirstKeyIndex, keyCount);
-        var arguments = ToLuaArray(request, firstArgumentIndex, request.Count - firstArgumentIndex);
         var context = new ScriptContext(txn, executor, memory ?? new ScriptMemory(txn))
         {
             IsReadOnly = isReadOnly || script.IsReadOnly,
@@ -76,6 +74,10 @@ public sealed class ScriptEngine
             OnFlags = onFlags,
         };
 
+        context.Reserve(((long)request.ByteCount - request[1].Length) * sizeof(char));
+        var firstArgumentIndex = FirstKeyIndex + keyCount;
+        var keys = ToLuaArray(request, FirstKeyIndex, keyCount);
+        var arguments = ToLuaArray(request, firstArgumentIndex, request.Count - firstArgumentIndex);
         for (var i = FirstKeyIndex; i < request.Count; i++)
         {
             context.DeclareString(request[i].Length);
@@ -99,8 +101,7 @@ public sealed class ScriptEngine
         }
         catch (LuaError e)
         {
-            context.Charge(0); // Charges the CPU time used so far, as a reply does.
-            reply = CreateErrorReply(e, script, functionName);
+            reply = CreateErrorReply(context, e, script, functionName);
         }
 
         if (context.AllowsOom)
@@ -118,8 +119,21 @@ public sealed class ScriptEngine
     /// <exception cref="ExecutionInterruptedException">The code has exceeded this thread's step budget.</exception>
     public static List<LibraryFunction> LoadLibrary(Script library, Transaction txn)
     {
+        var functions = IScriptCaller.Run(txn, isFunction: true, memory => LoadLibrary(library, txn, memory));
+
+        // The caller copies these for each of many libraries, and all functions can share one long description.
+        var bytes = functions.Sum(static function => function.Name.Length + (function.Description?.Length ?? 0)
+            + ((function.Flags.Count + 1L) * ExecutionBudget.ElementOverheadBytes));
+        txn.Budget.Steps += bytes / LuaCall.StringBytesPerStep;
+        txn.Budget.RemainingReadBytes -= bytes;
+        return txn.Budget.IsTooLarge
+            ? throw new ScriptLimitException("ERR the functions are too large. Nothing was changed.")
+            : functions;
+    }
+
+    private static List<LibraryFunction> LoadLibrary(Script library, Transaction txn, ScriptMemory memory)
+    {
         // RedisLibrary rejects redis.call while a library is loading, so the executor is never called.
-        var memory = new ScriptMemory(txn);
         var context = new ScriptContext(txn, static (_, _, _) => throw new UnreachableException(), memory);
         try
         {
@@ -130,8 +144,7 @@ public sealed class ScriptEngine
         }
         catch (LuaError e)
         {
-            context.Charge(0);
-            throw new CommandException($"ERR Error registering functions: {DescribeError(e.ErrorObject)}");
+            throw new CommandException($"ERR Error registering functions: {DescribeError(context, e)}");
         }
     }
 
@@ -159,7 +172,6 @@ public sealed class ScriptEngine
         try
         {
             var result = action(engine, context, argument);
-            ScriptContext.Detach(engine._state);
             engine._globals.Clear();
             if (engine._state.Stack.GetBuffer().Length <= MaxPooledStackSlots && !engine._state.IsRunning)
             {
@@ -177,6 +189,10 @@ public sealed class ScriptEngine
             ExceptionDispatchInfo.Throw(Unwrap(e));
             throw;
         }
+        finally
+        {
+            ScriptContext.Detach();
+        }
     }
 
     // Lua-CSharp wraps the exception that aborts a script, and ScriptContext wraps a StorageException.
@@ -184,17 +200,24 @@ public sealed class ScriptEngine
         e is LuaCanceledException or { InnerException: StorageException } ? Unwrap(e.InnerException!) : e;
 
     /// <summary>Formats an uncaught Lua error as Redis does, with the script's name and the line number.</summary>
-    private static Reply CreateErrorReply(LuaError e, Script script, string? functionName)
+    private static Reply CreateErrorReply(ScriptContext context, LuaError e, Script script, string? functionName)
     {
         var location = e.Site is { } site ? $"{site.Function.Proto.ChunkName}:{site.Line}" : script.Code.ChunkName;
         return ReplyConverter.CreateSingleLineReply(
-            ReplyKind.Error, $"{DescribeError(e.ErrorObject)} script: {functionName ?? script.Name}, on {location}.");
+            ReplyKind.Error, $"{DescribeError(context, e)} script: {functionName ?? script.Name}, on {location}.");
     }
 
     // The message starts with an error code.
-    private static string DescribeError(LuaValue error) => error.TryRead<LuaTable>(out var table)
-        ? LuaConvert.AsString(table["err"]) ?? "ERR unknown error"
-        : $"ERR {BaseLibrary.ToPlainString(error)}";
+    private static string DescribeError(ScriptContext context, LuaError e)
+    {
+        var isTable = e.ErrorObject.TryRead<LuaTable>(out var table);
+        var message = isTable
+            ? LuaConvert.AsString(table["err"]) ?? "ERR unknown error"
+            : BaseLibrary.ToPlainString(e.ErrorObject);
+        context.Charge(0); // Charges the CPU time used so far, as a reply does.
+        context.Reserve((long)message.Length * ErrorBytesPerCharacter);
+        return isTable ? message : $"ERR {message}";
+    }
 
     private LuaValue RunScript(Script script, ScriptContext context, LuaTable keys, LuaTable arguments)
     {

@@ -49,6 +49,9 @@ internal interface IRedisCaller : IDataCaller, IScriptCaller
     /// <summary>Returns whether the client may execute a request, without logging a denial.</summary>
     bool IsPermitted(Command command, Arguments request, Transaction txn);
 
+    T IScriptCaller.RunKillable<T>(Transaction txn, bool isFunction, Func<ScriptMemory, T> run) =>
+        RunningScripts.Run(txn, isFunction, run);
+
     bool IScriptCaller.MayExecute(Arguments request, Transaction txn)
     {
         var command = Commands.Find(request[0].Span)

@@ -17,7 +17,7 @@ internal sealed class RunningScripts
 
     /// <summary>Runs a script so that it can be killed, and charges its client for what it keeps alive.</summary>
     /// <exception cref="ExecutionAbortedException">The script was killed, or there is no memory for it.</exception>
-    public Reply Run(Transaction txn, bool isFunction, Func<ScriptMemory, Reply> run)
+    public T Run<T>(Transaction txn, bool isFunction, Func<ScriptMemory, T> run)
     {
         var account = IRedisCaller.Require(txn).Account;
         var memory = new ScriptMemory(txn);

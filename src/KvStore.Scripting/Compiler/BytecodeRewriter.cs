@@ -7,6 +7,7 @@ namespace KvStore.Scripting;
 /// <remarks>
 /// <list type="bullet">
 /// <item><c>a .. b</c>, <c>#a</c>, <c>a % b</c> and <c>...</c> become calls of the <see cref="LuaOperators"/>.</item>
+/// <item><c>a[b] = c</c> first charges the <see cref="TableGrowth"/> if <c>b</c> is a large number.</item>
 /// <item>
 /// A tail call stays one only if it calls a local function, or one in a local table of such functions. It may
 /// otherwise call a library function, whose error would not know the caller's line.
@@ -20,15 +21,17 @@ namespace KvStore.Scripting;
 /// </list>
 /// </remarks>
 /// <param name="isOwnUpValue">Whether each upvalue seems to be a function or table of the script's own.</param>
-internal sealed class BytecodeRewriter(Prototype function, bool[] isOwnUpValue)
+internal sealed class BytecodeRewriter(Prototype function, bool[] isOwnUpValue, Action? checkpoint)
 {
     private const int MaxVarArgParameters = 2;
 
     // Calling an operator or an iterator needs up to four registers beyond those of the original code.
     private const int ScratchRegisters = 4;
 
-    // The start of a loop becomes the most instructions, apart from a concatenation, which moves each operand.
-    private const int MaxReplacementSize = 10;
+    // An assignment becomes the most instructions, apart from a concatenation, which moves each operand.
+    private const int MaxReplacementSize = 11;
+
+    private const int InstructionsPerCheckpoint = 1 << 10;
 
     private readonly CodeLayout _layout = new(function, GetMaxSize);
     private readonly List<LuaValue> _addedConstants = [];
@@ -44,8 +47,9 @@ internal sealed class BytecodeRewriter(Prototype function, bool[] isOwnUpValue)
     private int UndeclaredParameterCount => function.ParameterCount - ParameterCount;
 
     /// <summary>Rewrites a chunk that is within the limits of Lua 5.1, and all functions nested in it.</summary>
-    public static Prototype Rewrite(Prototype chunk) =>
-        new BytecodeRewriter(chunk, new bool[chunk.UpValues.Length]).Rewrite();
+    /// <param name="checkpoint">Called regularly, and throws to end the work.</param>
+    public static Prototype Rewrite(Prototype chunk, Action? checkpoint) =>
+        new BytecodeRewriter(chunk, new bool[chunk.UpValues.Length], checkpoint).Rewrite();
 
     private static int GetMaxSize(Instruction instruction) =>
         MaxReplacementSize + (instruction.OpCode == OpCode.Concat ? instruction.C - instruction.B : 0);
@@ -60,6 +64,11 @@ internal sealed class BytecodeRewriter(Prototype function, bool[] isOwnUpValue)
         var original = MultipleAssignments.Repair(function);
         for (var pc = 0; pc < original.Length; pc++)
         {
+            if (pc % InstructionsPerCheckpoint == 0)
+            {
+                checkpoint?.Invoke();
+            }
+
             var instruction = original[pc];
             _layout.MoveTo(pc);
             if (_jumpTargets.Remove(pc))
@@ -120,7 +129,7 @@ internal sealed class BytecodeRewriter(Prototype function, bool[] isOwnUpValue)
         var child = function.ChildPrototypes[index];
         var isOwnInChild = Array.ConvertAll(
             child.UpValues.ToArray(), upValue => (upValue.IsLocal ? _isOwnRegister : isOwnUpValue)[upValue.Index]);
-        _children[index] = new BytecodeRewriter(child, isOwnInChild).Rewrite();
+        _children[index] = new BytecodeRewriter(child, isOwnInChild, checkpoint).Rewrite();
     }
 
     private void AddPrologue()
@@ -149,6 +158,10 @@ internal sealed class BytecodeRewriter(Prototype function, bool[] isOwnUpValue)
                 break;
             case OpCode.Mod:
                 CallOperator(LuaOperators.ModuloOperator, a, instruction.B, instruction.C);
+                break;
+            case OpCode.SetTable or OpCode.SetTabUp when MayBeLargeIndex(instruction.B):
+                CallGrowthOperator(instruction);
+                _layout.Add(instruction);
                 break;
             case OpCode.VarArg:
                 CallVarArgOperator(a, resultCount: instruction.B - 1);
@@ -187,12 +200,25 @@ internal sealed class BytecodeRewriter(Prototype function, bool[] isOwnUpValue)
         LoadConstant(_scratch, implementation);
         for (var i = 0; i < operands.Length; i++)
         {
-            _layout.Add(Instruction.IsConstant(operands[i])
-                ? Instruction.CreateABx(OpCode.LoadK, _scratch + 1 + i, Instruction.ConstantIndex(operands[i]))
-                : Instruction.CreateABC(OpCode.Move, _scratch + 1 + i, operands[i], 0));
+            LoadOperand(_scratch + 1 + i, operands[i]);
         }
 
         AddCall(_scratch, operands.Length, resultCount: 1, target);
+    }
+
+    // A call would cost several times the assignment, so most keys skip it. FORLOOP with a step of 0 is the only
+    // comparison that accepts any type: it reads what is no number as 0 or 1.
+    private void CallGrowthOperator(Instruction store)
+    {
+        LoadOperand(_scratch, store.B);
+        LoadConstant(_scratch + 1, TableGrowth.MaxSmallIndex);
+        Add(OpCode.LoadNil, _scratch + 2, 0);
+        var skip = _layout.BeginSkip(OpCode.ForLoop, _scratch);
+        LoadConstant(_scratch, LuaOperators.GrowthOperator);
+        Add(store.OpCode == OpCode.SetTabUp ? OpCode.GetUpVal : OpCode.Move, _scratch + 1, store.A);
+        LoadOperand(_scratch + 2, store.B);
+        AddCall(_scratch, argumentCount: 2, resultCount: 0, target: _scratch);
+        _layout.EndSkip(skip);
     }
 
     private void CallLoopOperator(int first)
@@ -220,6 +246,10 @@ internal sealed class BytecodeRewriter(Prototype function, bool[] isOwnUpValue)
         AddCall(register, argumentCount: 1, resultCount, target);
     }
 
+    private bool MayBeLargeIndex(int operand) => !Instruction.IsConstant(operand)
+        || (LuaConvert.IsNumber(function.Constants[Instruction.ConstantIndex(operand)], out var index)
+            && index > TableGrowth.MaxSmallIndex);
+
     private bool ProducesNumber(Instruction instruction) => instruction.OpCode == OpCode.Len
         || (instruction.OpCode == OpCode.LoadK && function.Constants[instruction.Bx].Type == LuaValueType.Number);
 
@@ -237,6 +267,10 @@ internal sealed class BytecodeRewriter(Prototype function, bool[] isOwnUpValue)
             Add(OpCode.Move, target, register);
         }
     }
+
+    private void LoadOperand(int register, int operand) => _layout.Add(Instruction.IsConstant(operand)
+        ? Instruction.CreateABx(OpCode.LoadK, register, Instruction.ConstantIndex(operand))
+        : Instruction.CreateABC(OpCode.Move, register, operand, 0));
 
     private void LoadConstant(int register, LuaValue value)
     {

@@ -76,6 +76,16 @@ internal sealed class CodeLayout
         Append(instruction);
     }
 
+    /// <summary>Appends a jump within the current replacement, and returns it for <see cref="EndSkip"/>.</summary>
+    public int BeginSkip(OpCode opCode, int a)
+    {
+        Append(Instruction.CreateABx(opCode, a, 0));
+        return _code.Count - 1;
+    }
+
+    /// <summary>Makes the next instruction the target of a jump from <see cref="BeginSkip"/>.</summary>
+    public void EndSkip(int jumpPc) => CollectionsMarshal.AsSpan(_code)[jumpPc].SBx = _code.Count - (jumpPc + 1);
+
     /// <summary>Returns the position at which the replacement of an instruction starts.</summary>
     public int GetNewPc(int pc) => pc < _function.Code.Length ? _newPcs[pc] : _code.Count;
 

@@ -27,6 +27,7 @@ internal static class LuaCompiler
     private const int MaxConstantsOrFunctions = Instruction.MaxArgBx;
 
     private static readonly TimeSpan CompileTimeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan CheckpointInterval = TimeSpan.FromMilliseconds(10);
 
     static LuaCompiler() => LuaInternals.DisablePools();
 
@@ -57,23 +58,85 @@ internal static class LuaCompiler
         txn.Budget.Steps += sourceBytes / SourceBytesPerStep;
     }
 
+    /// <summary>Compiles a source within the limits of a transaction, after <see cref="Charge"/>.</summary>
     /// <param name="chunkName">The name that error messages use for the source.</param>
+    /// <param name="memory">Counts the memory of the compilation.</param>
     /// <exception cref="LuaCompileException">The source has a syntax error or is too large.</exception>
-    /// <exception cref="ScriptLimitException">The compilation takes too long.</exception>
-    public static Prototype Compile(string source, string chunkName = ScriptChunkName)
+    /// <exception cref="OperationCanceledException">The compilation has exceeded a limit, or was killed.</exception>
+    public static Prototype Compile(string source, string chunkName, Transaction txn, ScriptMemory memory)
     {
-        using var timeout = source.Length > MaxShortSourceBytes ? new CancellationTokenSource(CompileTimeout) : null;
-        return Compile(source, chunkName, timeout?.Token ?? CancellationToken.None);
+        if (source.Length > MaxShortSourceBytes)
+        {
+            var checkpoint = txn.Budget.Checkpoint;
+            return Rewrite(ParseWithCheckpoints(source, chunkName, memory, checkpoint), checkpoint);
+        }
+
+        // A transaction can have many sources that take far longer than their size predicts.
+        var startedAt = ThreadCpuTime.Now;
+        try
+        {
+            return Compile(source, chunkName);
+        }
+        finally
+        {
+            var steps = (long)(ThreadCpuTime.Now - startedAt).TotalMicroseconds / ScriptContext.CpuMicrosecondsPerStep;
+            txn.Budget.Steps += Math.Max(steps - (source.Length / SourceBytesPerStep), 0);
+        }
     }
 
-    /// <inheritdoc cref="Compile(string, string)"/>
-    public static Prototype Compile(string source, string chunkName, CancellationToken timeout)
+    /// <summary>Compiles a source, and charges nobody for it.</summary>
+    /// <exception cref="LuaCompileException">The source has a syntax error or is too large.</exception>
+    /// <exception cref="ScriptLimitException">The timeout has passed.</exception>
+    public static Prototype Compile(
+        string source, string chunkName = ScriptChunkName, CancellationToken timeout = default) =>
+        Rewrite(Parse(SourceTranslator.Translate(source), chunkName, timeout), checkpoint: null);
+
+    private static Prototype Rewrite(Prototype parsed, Action? checkpoint)
     {
-        var parsed = Parse(SourceTranslator.Translate(source), chunkName, timeout);
         CheckLimits(parsed);
-        var chunk = BytecodeRewriter.Rewrite(parsed);
+        var chunk = BytecodeRewriter.Rewrite(parsed, checkpoint);
         BytecodeVerifier.Verify(chunk);
         return chunk;
+    }
+
+    // The parser cannot call the checkpoint, so it gets another thread while this one does.
+    private static Prototype ParseWithCheckpoints(
+        string source, string chunkName, ScriptMemory memory, Action? checkpoint)
+    {
+        memory.ReservedBytes = EstimateMemory(source);
+        checkpoint?.Invoke();
+        using var timeout = new CancellationTokenSource(CompileTimeout);
+        var allocatedBytes = 0L;
+        var parsing = Task.Factory.StartNew(
+            ParseAndMeasure, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        try
+        {
+            do
+            {
+                checkpoint?.Invoke();
+            }
+            while (Task.WaitAny([parsing], CheckpointInterval) < 0);
+
+            return parsing.GetAwaiter().GetResult();
+        }
+        catch
+        {
+            timeout.Cancel();
+            ((Task)parsing).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing).GetAwaiter().GetResult();
+            throw;
+        }
+        finally
+        {
+            memory.ReservedBytes = 0;
+            memory.AddAllocated(allocatedBytes);
+        }
+
+        Prototype ParseAndMeasure()
+        {
+            var parsed = Parse(SourceTranslator.Translate(source), chunkName, timeout.Token);
+            allocatedBytes = GC.GetAllocatedBytesForCurrentThread(); // The thread is new.
+            return parsed;
+        }
     }
 
     private static long EstimateMemory(long length, long operatorCount, long functionCount) =>

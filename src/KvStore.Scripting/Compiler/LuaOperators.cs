@@ -11,6 +11,9 @@ internal static class LuaOperators
     /// <summary>Implements <c>#a</c>. The instruction scans the table.</summary>
     public static readonly LuaFunction LengthOperator = new OperatorFunction("length", Length);
 
+    /// <summary>Charges the <see cref="TableGrowth"/> for a table and a key, before an instruction sets that.</summary>
+    public static readonly LuaFunction GrowthOperator = new OperatorFunction("grow", ChargeGrowth);
+
     /// <summary>Implements <c>a % b</c> as Lua 5.1 defines it. The instruction rounds differently.</summary>
     public static readonly LuaFunction ModuloOperator = new OperatorFunction("modulo", Modulo);
 
@@ -57,7 +60,7 @@ internal static class LuaOperators
         while (high - low > 1)
         {
             var middle = (low + high) / 2;
-            if (table[middle].Type == LuaValueType.Nil)
+            if ((middle <= array.Length ? array[middle - 1].Type : table[middle].Type) == LuaValueType.Nil)
             {
                 high = middle;
             }
@@ -79,6 +82,18 @@ internal static class LuaOperators
         }
 
         return count;
+    }
+
+    private static int ChargeGrowth(LuaCall call)
+    {
+        var operands = call.Arguments;
+        var target = operands[0];
+        if (target.TryReadTable(out var table))
+        {
+            TableGrowth.Reserve(table, operands[1]);
+        }
+
+        return call.Return();
     }
 
     private static int Concat(LuaCall call)
@@ -127,7 +142,7 @@ internal static class LuaOperators
     private static int Length(LuaCall call)
     {
         var value = call[0];
-        if (value.TryRead<LuaTable>(out var table))
+        if (value.TryReadTable(out var table))
         {
             return call.Return(GetLength(table));
         }
@@ -149,8 +164,8 @@ internal static class LuaOperators
     }
 
     private static int Modulo(LuaCall call) => call.Return(
-        call.Arguments is [{ Type: LuaValueType.Number } dividend, { Type: LuaValueType.Number } divisor]
-            ? Modulo(dividend.Read<double>(), divisor.Read<double>())
+        LuaConvert.IsNumber(call[0], out var dividend) && LuaConvert.IsNumber(call[1], out var divisor)
+            ? Modulo(dividend, divisor)
             : Metatables.Calculate(call, "__mod", Modulo));
 
     private static double Modulo(double dividend, double divisor) =>

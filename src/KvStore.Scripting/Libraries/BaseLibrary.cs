@@ -10,6 +10,7 @@ internal static class BaseLibrary
     public const int MaxResults = 7_999;
 
     private const int StepsPerError = 10;
+    private const int NanosecondsPerLookup = 10;
     private const int MaxHandlerAttempts = 200;
     private const int MaxChunkNameLength = 256; // The default name is the whole source, which need not stay in memory.
     private const string Digits = "0123456789abcdefghijklmnopqrstuvwxyz";
@@ -75,8 +76,12 @@ internal static class BaseLibrary
     // As in C, this is the processor time of the whole process, in seconds.
     private static int Clock(LuaCall call) => call.Return(Environment.CpuUsage.TotalTime.TotalSeconds);
 
-    private static int RejectUndefinedGlobal(LuaCall call) =>
-        throw call.Error($"Script attempted to access nonexistent global variable '{ToPlainString(call[1])}'");
+    private static int RejectUndefinedGlobal(LuaCall call)
+    {
+        var name = ToPlainString(call[1]);
+        call.ChargeCopy(name.Length);
+        throw call.Error($"Script attempted to access nonexistent global variable '{name}'");
+    }
 
     private static int Next(LuaCall call) => call.GetTable(0).TryGetNext(call[1], out var pair)
         ? call.Return(pair.Key, pair.Value)
@@ -90,7 +95,7 @@ internal static class BaseLibrary
 
     private static int ToDisplayString(LuaCall call) => Metatables.Find(call.GetAny(0), "__tostring") is { } metamethod
         ? call.Return(call.Invoke(metamethod, call[0]).FirstOrDefault())
-        : call.ReturnString(ToPlainString(call[0]));
+        : call.Return(ToPlainString(call[0]));
 
     private static int Assert(LuaCall call) => call.GetAny(0).ToBoolean()
         ? call.Return(call.Arguments)
@@ -104,7 +109,7 @@ internal static class BaseLibrary
             throw call.Raise(call[0]);
         }
 
-        call.ChargeString(message.Length);
+        call.CheckStringLength(message.Length);
         throw call.Error(message, level);
     }
 
@@ -159,8 +164,8 @@ internal static class BaseLibrary
         {
             while (call.Invoke(reader) is [{ Type: not LuaValueType.Nil } piece, ..] && piece != "")
             {
-                source.Append(LuaConvert.AsString(piece) ?? throw call.Error("reader function must return a string"));
-                call.CheckStringLength(source.Length);
+                var text = LuaConvert.AsString(piece) ?? throw call.Error("reader function must return a string");
+                call.Append(source, text);
             }
         }
         catch (LuaError e)
@@ -169,7 +174,7 @@ internal static class BaseLibrary
             return call.Return(LuaValue.Nil, e.ErrorObject);
         }
 
-        return Compile(call, source.ToString(), chunkName);
+        return Compile(call, call.CreateString(source), chunkName);
     }
 
     private static int Compile(LuaCall call, string source, string chunkName)
@@ -186,7 +191,9 @@ internal static class BaseLibrary
         chunkName = chunkName[..Math.Min(chunkName.Length, MaxChunkNameLength)];
         try
         {
-            return call.Return(new LuaClosure(call.State, LuaCompiler.Compile(source, chunkName), context.Globals));
+            var code = LuaCompiler.Compile(source, chunkName, context.Transaction, context.Memory);
+            context.Charge(0); // Another thread may have allocated the code.
+            return call.Return(new LuaClosure(call.State, code, context.Globals));
         }
         catch (LuaCompileException e)
         {
@@ -269,14 +276,14 @@ internal static class BaseLibrary
     /// </summary>
     private static double? ParseUnsigned(string input, int radix)
     {
-        var text = LuaConvert.TrimNumber(input).ToString().ToLowerInvariant();
+        var text = LuaConvert.TrimNumber(input);
         var isNegative = text.StartsWith('-');
         if (text is ['-' or '+', ..])
         {
             text = text[1..];
         }
 
-        if (radix == 16 && text is ['0', 'x', ..])
+        if (radix == 16 && text is ['0', 'x' or 'X', ..])
         {
             text = text[2..];
         }
@@ -289,7 +296,7 @@ internal static class BaseLibrary
         UInt128 magnitude = 0;
         foreach (var c in text)
         {
-            var digit = Digits.AsSpan(0, radix).IndexOf(c);
+            var digit = Digits.AsSpan(0, radix).IndexOf(char.ToLowerInvariant(c));
             if (digit < 0)
             {
                 return null;
@@ -313,6 +320,13 @@ internal static class BaseLibrary
         long last = call.GetWrappedInt32(2, LuaOperators.GetLength(table));
         var count = Math.Max(last - first + 1, 0);
         call.ThrowIf(count + call.Count - 1 > MaxResults, "too many results to unpack");
-        return call.Return([.. Enumerable.Range(0, (int)count).Select(i => table[first + i])]);
+        var items = new LuaValue[count];
+        for (var i = 0; i < items.Length; i++)
+        {
+            call.Context.ChargeNanoseconds(NanosecondsPerLookup);
+            items[i] = table[first + i];
+        }
+
+        return call.Return(items);
     }
 }

@@ -86,7 +86,7 @@ internal static class CjsonLibrary
         call.CheckArgument(call.Count == 1, 0, "expected 1 argument");
         var output = new StringBuilder();
         EncodeValue(call, output, call[0], depth: 0);
-        return call.ReturnString(output.ToString());
+        return call.Return(call.CreateString(output));
     }
 
     private static void EncodeValue(LuaCall call, StringBuilder output, LuaValue value, int depth)
@@ -238,7 +238,7 @@ internal static class CjsonLibrary
     {
         call.CheckArgument(call.Count == 1, 0, "expected 1 argument");
         var text = call.GetString(0);
-        call.ChargeString(text.Length);
+        call.Context.Reserve(text.Length);
         var readerOptions = new JsonReaderOptions { MaxDepth = call.Context.CjsonOptions.MaxDecodeDepth };
         var reader = new Utf8JsonReader(Encoding.Latin1.GetBytes(text), readerOptions);
         try
@@ -256,7 +256,7 @@ internal static class CjsonLibrary
 
     private static LuaValue DecodeValue(LuaCall call, ref Utf8JsonReader reader) => reader.TokenType switch
     {
-        JsonTokenType.String => DecodeString(ref reader),
+        JsonTokenType.String => DecodeString(call, ref reader),
         JsonTokenType.Number => reader.GetDouble(),
         JsonTokenType.StartArray => DecodeArray(call, ref reader),
         JsonTokenType.StartObject => DecodeObject(call, ref reader),
@@ -272,7 +272,7 @@ internal static class CjsonLibrary
         for (var i = 1; reader.Read() && reader.TokenType != JsonTokenType.EndArray; i++)
         {
             context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
-            array[i] = DecodeValue(call, ref reader);
+            array.Store(i, DecodeValue(call, ref reader));
         }
 
         return array;
@@ -285,7 +285,7 @@ internal static class CjsonLibrary
         var table = new LuaTable(0, 4);
         while (reader.Read() && reader.TokenType != JsonTokenType.EndObject)
         {
-            var name = DecodeString(ref reader);
+            var name = DecodeString(call, ref reader);
             reader.Read();
             context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
             table[name] = DecodeValue(call, ref reader);
@@ -295,9 +295,10 @@ internal static class CjsonLibrary
     }
 
     // The reader's own methods would insist on UTF-8, but a Lua string holds any bytes.
-    private static string DecodeString(ref Utf8JsonReader reader)
+    private static string DecodeString(LuaCall call, ref Utf8JsonReader reader)
     {
         var rest = reader.ValueSpan;
+        call.ChargeCopy(rest.Length);
         if (!reader.ValueIsEscaped)
         {
             return Encoding.Latin1.GetString(rest);
@@ -306,6 +307,7 @@ internal static class CjsonLibrary
         var bytes = new ArrayBufferWriter<byte>(rest.Length);
         while (rest.IndexOf((byte)'\\') is >= 0 and var start)
         {
+            call.Context.ChargeNanoseconds(ScriptContext.NanosecondsPerCharacter);
             bytes.Write(rest[..start]);
             rest = rest[start..];
             var character = ReadEscape(ref rest);

@@ -46,7 +46,7 @@ internal static class MessagePackLibrary
             PackValue(call, output, call[i], depth: 0);
         }
 
-        return call.ReturnString(output.ToString());
+        return call.Return(call.CreateString(output));
     }
 
     private static void PackValue(LuaCall call, StringBuilder output, LuaValue value, int depth)
@@ -56,7 +56,7 @@ internal static class MessagePackLibrary
         switch (value.Type)
         {
             case LuaValueType.String:
-                PackString(output, value.Read<string>());
+                PackString(call, output, value.Read<string>());
                 break;
             case LuaValueType.Number:
                 PackNumber(output, value.Read<double>());
@@ -73,7 +73,7 @@ internal static class MessagePackLibrary
         }
     }
 
-    private static void PackString(StringBuilder output, string text)
+    private static void PackString(LuaCall call, StringBuilder output, string text)
     {
         var length = (ulong)text.Length;
         _ = length switch
@@ -83,7 +83,7 @@ internal static class MessagePackLibrary
             <= ushort.MaxValue => output.AppendByte(Str16).AppendInteger(length, 2),
             _ => output.AppendByte(Str32).AppendInteger(length, 4),
         };
-        output.Append(text);
+        call.Append(output, text);
     }
 
     private static void PackTable(LuaCall call, StringBuilder output, LuaTable table, int depth)

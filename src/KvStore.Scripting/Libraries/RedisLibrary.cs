@@ -72,7 +72,6 @@ internal static class RedisLibrary
             throw call.Error("redis.acl_check_cmd() takes a command and its arguments, as strings or integers");
         }
 
-        call.Context.Charge(0);
         try
         {
             return call.Return(call.Context.Caller?.MayExecute(request, call.Context.Transaction) == true);
@@ -110,6 +109,7 @@ internal static class RedisLibrary
                 CommandException.DescribeLimit("the command is too large", length, Limits.MaxRequestBytes));
         }
 
+        call.Context.Reserve(length);
         var buffer = new byte[length];
         for (var i = 0; i < arguments.Length; i++)
         {
@@ -119,7 +119,6 @@ internal static class RedisLibrary
                 : Encoding.Latin1.GetBytes(arguments[i].Read<string>(), destination);
         }
 
-        call.ChargeCopy(buffer.Length);
         return new Arguments(buffer, ranges, arguments.Length);
     }
 
@@ -137,12 +136,12 @@ internal static class RedisLibrary
     {
         var message = call.Arguments is [{ Type: LuaValueType.String }] ? call.GetString(0) : BadReplyArguments;
         call.ChargeCopy(message.Length);
-        message = message.StartsWith('-') ? message[1..] : message;
+        var text = message.AsSpan(message.StartsWith('-') ? 1 : 0);
 
         // The first word of an error is its code, so a one-word message gets the generic code.
-        var codeLength = message.IndexOf(' ', StringComparison.Ordinal);
-        var code = codeLength < 0 ? "ERR" : message[..codeLength];
-        message = $"{code} {message.AsSpan(codeLength + 1).Trim("\r\n")}";
+        var codeLength = text.IndexOf(' ');
+        var code = codeLength < 0 ? "ERR" : text[..codeLength];
+        message = string.Concat(code, " ", text[(codeLength + 1)..].Trim("\r\n"));
         return call.Return(ReplyConverter.CreateTaggedTable("err", message));
     }
 
@@ -212,7 +211,9 @@ internal static class RedisLibrary
     private static int Sha1Hex(LuaCall call)
     {
         call.ThrowIf(call.Count != 1, "wrong number of arguments");
-        return call.Return(ComputeSha1(Encoding.Latin1.GetBytes(call.ChargeScan(call.GetString(0)))));
+        var text = call.ChargeScan(call.GetString(0));
+        call.Context.Reserve(text.Length);
+        return call.Return(ComputeSha1(Encoding.Latin1.GetBytes(text)));
     }
 
     // The message is dropped, because a script may be re-executed and would then log more than once.

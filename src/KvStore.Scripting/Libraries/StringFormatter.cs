@@ -31,14 +31,14 @@ internal static class StringFormatter
                 context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
                 call.CheckArgument(argumentIndex < call.Count, argumentIndex, "no value");
                 i++;
-                result.Append(FormatArgument(call, argumentIndex, ParseSpecifier(call, format, ref i)));
+                call.Append(result, FormatArgument(call, argumentIndex, ParseSpecifier(call, format, ref i)));
                 argumentIndex++;
             }
 
             call.CheckStringLength(result.Length);
         }
 
-        return call.ReturnString(result.ToString());
+        return call.Return(call.CreateString(result));
     }
 
     /// <summary>Reads a format string for as long as it has only the given characters.</summary>
@@ -81,7 +81,7 @@ internal static class StringFormatter
         'f' or 'e' or 'E' or 'g' or 'G' => FormatFloat(call.GetNumber(index), specifier),
         'c' => CutAtNul(Pad($"{(char)(byte)call.GetWrappedInt32(index)}", specifier)),
         's' => FormatString(call.GetString(index), specifier),
-        'q' => Quote(call.Context, call.GetString(index)),
+        'q' => Quote(call, call.GetString(index)),
         _ => throw call.Error($"invalid option '%{specifier.Conversion}' to 'format'"),
     };
 
@@ -142,12 +142,12 @@ internal static class StringFormatter
 
     private static string CutAtNul(string text) => text.IndexOf('\0') is >= 0 and var end ? text[..end] : text;
 
-    private static string Quote(ScriptContext context, string text)
+    private static string Quote(LuaCall call, string text)
     {
         var output = new StringBuilder().Append('"');
         foreach (var c in text)
         {
-            context.ChargeNanoseconds(ScriptContext.NanosecondsPerCharacter);
+            call.Context.ChargeNanoseconds(ScriptContext.NanosecondsPerCharacter);
             _ = c switch
             {
                 '\\' or '"' or '\n' => output.Append('\\').Append(c),
@@ -157,7 +157,7 @@ internal static class StringFormatter
             };
         }
 
-        return output.Append('"').ToString();
+        return call.CreateString(output.Append('"'));
     }
 
     // The zeros go between the prefix and the digits.

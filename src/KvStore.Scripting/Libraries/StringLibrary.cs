@@ -30,15 +30,19 @@ internal static class StringLibrary
     private static readonly SearchValues<char> PatternMetacharacters = SearchValues.Create("^$*+?.([%-");
 
     /// <summary>Returns a substring. Positions are inclusive and 1-based; negative ones count from the end.</summary>
-    private static string Slice(string text, int first, int last)
+    private static ReadOnlySpan<char> Slice(string text, int first, int last)
     {
         first = Math.Max(first < 0 ? text.Length + first + 1 : first, 1);
         last = last < 0 ? text.Length + last + 1 : Math.Min(last, text.Length);
-        return last < first ? "" : text[(first - 1)..last];
+        return last < first ? [] : text.AsSpan((first - 1)..last);
     }
 
-    private static int Sub(LuaCall call) =>
-        call.ReturnString(Slice(call.GetString(0), call.GetInt32(1), call.GetInt32(2, -1)));
+    private static int Sub(LuaCall call)
+    {
+        var text = call.GetString(0);
+        var slice = Slice(text, call.GetInt32(1), call.GetInt32(2, -1));
+        return call.Return(slice.Length == text.Length ? text : call.CreateString(slice));
+    }
 
     private static int Byte(LuaCall call)
     {
@@ -46,7 +50,7 @@ internal static class StringLibrary
         var first = call.GetInt32(1, 1);
         var bytes = Slice(text, first, call.GetInt32(2, first));
         call.ThrowIf(bytes.Length > BaseLibrary.MaxResults, "string slice too long");
-        return call.Return([.. bytes.Select(static c => (LuaValue)(int)c)]);
+        return call.Return(Array.ConvertAll(bytes.ToArray(), static c => (LuaValue)(int)c));
     }
 
     private static int Char(LuaCall call)
@@ -65,6 +69,7 @@ internal static class StringLibrary
     private static int Map(LuaCall call, Converter<char, char> convert)
     {
         var text = call.GetString(0);
+        call.ChargeCopy(text.Length);
         return call.Return(string.Create(text.Length, (text, convert, call.Context), static (result, state) =>
         {
             for (var i = 0; i < result.Length; i++)
@@ -161,7 +166,12 @@ internal static class StringLibrary
     {
         var text = call.GetString(0);
         var pattern = call.GetString(1);
-        pattern = pattern.StartsWith('^') ? $"%{pattern}" : pattern; // An anchor would end the iteration.
+        if (pattern.StartsWith('^'))
+        {
+            call.ChargeCopy(pattern.Length);
+            pattern = $"%{pattern}"; // An anchor would end the iteration.
+        }
+
         var offset = 0;
         return call.Return(new HostClosure("gmatch", NextMatch, text, pattern));
 
@@ -203,9 +213,8 @@ internal static class StringLibrary
         while (count < maxCount && offset <= text.Length && matcher.Find(offset) is { } match)
         {
             count++;
-            result.Append(text, offset, match.Start - offset);
-            result.Append(GetReplacement(call, matcher, match, replacement));
-            call.CheckStringLength(result.Length);
+            call.Append(result, text.AsSpan(offset..match.Start));
+            call.Append(result, GetReplacement(call, matcher, match, replacement));
             offset = match.End;
 
             // After an empty match, one character is copied so that the search makes progress.
@@ -216,9 +225,8 @@ internal static class StringLibrary
             }
         }
 
-        result.Append(text.AsSpan(Math.Min(offset, text.Length)));
-        call.ChargeString(result.Length);
-        return call.Return(result.ToString(), count);
+        call.Append(result, text.AsSpan(Math.Min(offset, text.Length)));
+        return call.Return(call.CreateString(result), count);
     }
 
     private static string GetReplacement(
@@ -272,12 +280,11 @@ internal static class StringLibrary
                 continue;
             }
 
-            result.Append(escaped == '0'
+            call.Append(result, escaped == '0'
                 ? matcher.GetMatchedText(match)
                 : LuaConvert.AsString(matcher.GetCapture(escaped - '1', match)));
-            call.CheckStringLength(result.Length);
         }
 
-        return result.ToString();
+        return call.CreateString(result);
     }
 }

@@ -28,13 +28,15 @@ internal static class StructLibrary
                     output.Append('\0');
                     break;
                 case 's':
-                    output.Append(call.GetString(argumentIndex++)).Append('\0');
+                    call.Append(output, call.GetString(argumentIndex++));
+                    output.Append('\0');
                     break;
                 case 'c':
                     // "c0" packs the whole string.
                     var text = call.GetString(argumentIndex++);
                     var size = field.Size == 0 ? text.Length : field.Size;
-                    output.Append(text, 0, size <= text.Length ? size : throw call.Error("string too short"));
+                    call.ThrowIf(size > text.Length, "string too short");
+                    call.Append(output, text.AsSpan(0, size));
                     break;
                 default:
                     var bits = EncodeNumber(field, call.GetNumber(argumentIndex++));
@@ -45,7 +47,7 @@ internal static class StructLibrary
             call.CheckStringLength(output.Length);
         }
 
-        return call.ReturnString(output.ToString());
+        return call.Return(call.CreateString(output));
     }
 
     private static ulong EncodeNumber(Field field, double number) => field.Code switch
@@ -75,7 +77,7 @@ internal static class StructLibrary
                 "data string too short");
             if (field.Code != 'x')
             {
-                values.Add(Decode(field, data.Substring(offset, size)));
+                values.Add(Decode(call, field, data.AsSpan(offset, size)));
             }
 
             offset += size;
@@ -103,11 +105,11 @@ internal static class StructLibrary
         return terminator >= 0 ? terminator - offset + 1 : throw call.Error("unfinished string in data");
     }
 
-    private static LuaValue Decode(Field field, string bytes)
+    private static LuaValue Decode(LuaCall call, Field field, ReadOnlySpan<char> bytes)
     {
         if (field.Code is 'c' or 's')
         {
-            return field.Code == 's' ? bytes[..^1] : bytes;
+            return call.CreateString(field.Code == 's' ? bytes[..^1] : bytes);
         }
 
         var bits = BinaryString.ReadInteger(bytes, field.IsLittleEndian);

@@ -37,11 +37,11 @@ internal static class TableLibrary
             var item = LuaConvert.AsString(table[i])
                 ?? throw call.Error(
                     $"invalid value ({LuaConvert.GetTypeName(table[i])}) at index {i} in table for 'concat'");
-            result.Append(item).Append(i < last ? separator : "");
-            call.CheckStringLength(result.Length);
+            call.Append(result, item);
+            call.Append(result, i < last ? separator : "");
         }
 
-        return call.ReturnString(result.ToString());
+        return call.Return(call.CreateString(result));
     }
 
     private static int Insert(LuaCall call)
@@ -50,7 +50,7 @@ internal static class TableLibrary
         var length = LuaOperators.GetLength(table);
         if (call.Count == 2)
         {
-            table[length + 1] = call[1];
+            table.Store(length + 1, call[1]);
             return call.Return();
         }
 
@@ -59,11 +59,11 @@ internal static class TableLibrary
         var index = call.GetWrappedInt32(1);
         if (index <= length)
         {
-            table[length + 1] = table[length]; // Extends the array part if it is full.
+            table.Store(length + 1, table[length]); // Extends the array part if it is full.
             MoveItems(call, table, from: index, to: index + 1, count: (long)length - index);
         }
 
-        table[index] = call[2];
+        table.Store(index, call[2]);
         return call.Return();
     }
 
@@ -79,7 +79,7 @@ internal static class TableLibrary
 
         var removed = table[index];
         MoveItems(call, table, from: index + 1, to: index, count: length - index);
-        table[length] = LuaValue.Nil;
+        table.Store(length, LuaValue.Nil);
         return call.Return(removed);
     }
 
@@ -108,7 +108,7 @@ internal static class TableLibrary
             var item = table[from + offset];
             if (item.Type != LuaValueType.Nil || table.TryGetValue(to + offset, out _))
             {
-                table[to + offset] = item; // Even a nil would take a slot.
+                table.Store(to + offset, item); // Even a nil would take a slot.
             }
         }
     }

@@ -96,8 +96,8 @@ internal sealed class TableSorter(LuaCall call, LuaTable table, LuaValue compara
     private void Swap(int a, int b)
     {
         var item = table[a];
-        table[a] = table[b];
-        table[b] = item;
+        table.Store(a, table[b]);
+        table.Store(b, item);
     }
 
     private bool IsLess(LuaValue left, LuaValue right)

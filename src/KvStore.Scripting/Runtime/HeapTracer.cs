@@ -9,14 +9,14 @@ namespace KvStore.Scripting;
 internal sealed class HeapTracer
 {
     // The sizes of Lua-CSharp's objects on a 64-bit runtime, rounded up.
-    private const int ValueBytes = 24;
+    public const int ValueBytes = 24;
+    public const int InstructionBytes = 8;
     private const int StringBytes = 24;
     private const int TableBytes = 120;
     private const int AdapterBytes = 112;
     private const int HashSlotBytes = 56;
     private const int FunctionBytes = 200;
     private const int UpValueBytes = 64;
-    private const int InstructionBytes = 8;
 
     // A shorter string is remembered only for a while, which is cheaper, and may then count again.
     private const int MinSharedStringLength = 64;

@@ -10,7 +10,7 @@ namespace KvStore.Scripting;
 /// Argument indexes start at 0. The <c>Get*</c> methods coerce as Lua does, and throw Lua's "bad argument" error if
 /// they cannot. A Lua string is a sequence of bytes, and is held as a .NET string with one Latin-1 character per byte.
 /// </remarks>
-internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
+internal readonly struct LuaCall(LuaFunctionExecutionContext frame, ScriptContext context)
 {
     /// <summary>Copying or scanning this many bytes of a string takes about a microsecond.</summary>
     public const int StringBytesPerStep = 1_000;
@@ -25,7 +25,7 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
     public LuaState State => frame.State;
 
     /// <summary>The context of the calling script.</summary>
-    public ScriptContext Context => ScriptContext.From(frame.State);
+    public ScriptContext Context => context;
 
     /// <summary>The number of arguments.</summary>
     public int Count => frame.ArgumentCount;
@@ -53,11 +53,26 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
     /// <summary>Sets the call's two results, and returns 2.</summary>
     public int Return(LuaValue first, LuaValue second) => frame.Return(first, second);
 
-    /// <summary>Returns a newly built string after <see cref="ChargeString"/> has accounted for it.</summary>
-    public int ReturnString(string value)
+    /// <summary>Copies text into a string after <see cref="ChargeString"/> has accounted for it.</summary>
+    public string CreateString(ReadOnlySpan<char> text)
     {
-        ChargeString(value.Length);
-        return frame.Return(value);
+        ChargeString(text.Length);
+        return text.ToString();
+    }
+
+    /// <inheritdoc cref="CreateString(ReadOnlySpan{char})"/>
+    public string CreateString(StringBuilder text)
+    {
+        ChargeString(text.Length);
+        return text.ToString();
+    }
+
+    /// <summary>Appends text of any length to a string that is being built, within the script's limits.</summary>
+    public void Append(StringBuilder output, ReadOnlySpan<char> text)
+    {
+        CheckStringLength((long)output.Length + text.Length);
+        ChargeCopy(text.Length);
+        output.Append(text);
     }
 
     /// <summary>Enforces the string length limit. Cheap enough to call after every append.</summary>
@@ -69,7 +84,7 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
         }
     }
 
-    /// <summary>Enforces the string length limit, and charges the time to build the string. Call it once.</summary>
+    /// <summary>Enforces the string length limit, and charges a string that is about to be built.</summary>
     public void ChargeString(long length)
     {
         CheckStringLength(length);
@@ -87,14 +102,8 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
         return text;
     }
 
-    /// <summary>Charges the time to copy a number of bytes.</summary>
-    public void ChargeCopy(long length)
-    {
-        if (length > StringBytesPerStep)
-        {
-            Context.Charge(length / StringBytesPerStep);
-        }
-    }
+    /// <summary>Charges the time and the memory for a number of characters that are about to be copied.</summary>
+    public void ChargeCopy(long length) => Context.Reserve(length * sizeof(char));
 
     /// <summary>Calls a Lua value, such as a comparator, and returns its results.</summary>
     /// <exception cref="LuaError">The value cannot be called, or has raised an error.</exception>
@@ -107,12 +116,10 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
                 : throw TypeError("call", function, operand: null);
         }
 
-        var context = Context;
         if (callee is not LuaClosure)
         {
             // A host function executes no instructions, so the hook does not see a loop that calls one.
             context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
-            context.Charge(0);
         }
 
         if (context.CallDepth == MaxCallDepth || !RuntimeHelpers.TryEnsureSufficientExecutionStack())
@@ -146,10 +153,10 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
     {
         if (key.Type == LuaValueType.Nil || (LuaConvert.IsNumber(key, out var number) && double.IsNaN(number)))
         {
-            throw OperatorError($"table index is {(key.Type == LuaValueType.Nil ? "nil" : "NaN")}");
+            throw OperatorError(key.Type == LuaValueType.Nil ? "table index is nil" : "table index is NaN");
         }
 
-        table[key] = value;
+        table.Store(key, value);
     }
 
     /// <summary>Raises an error unless the thread's stack has room for a recursion to go on.</summary>
@@ -162,13 +169,20 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
 
     public string GetString(int index, string defaultValue) => IsNil(index) ? defaultValue : GetString(index);
 
-    public double GetNumber(int index) => AsNumber(index) ?? throw BadArgument(index, "number");
+    public double GetNumber(int index) => LuaConvert.IsNumber(this[index], out var number)
+        ? number
+        : AsNumber(index) ?? throw BadArgument(index, "number");
 
     /// <summary>Returns an argument as a number, or null if it is neither a number nor a numeric string.</summary>
     public double? AsNumber(int index)
     {
         var value = this[index];
-        return LuaConvert.AsNumber(value.Type == LuaValueType.String ? ChargeScan(value.Read<string>()) : value);
+        if (value.Type == LuaValueType.String)
+        {
+            Context.Reserve(ChargeScan(value.Read<string>()).Length); // Hexadecimal digits are copied.
+        }
+
+        return LuaConvert.AsNumber(value);
     }
 
     /// <summary>Returns a number, converted as by <see cref="LuaConvert.ToInt64"/>.</summary>
@@ -241,8 +255,12 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
 
     /// <summary>Creates an error whose message starts with the position of a caller, if that is Lua code.</summary>
     /// <param name="level">1 for this function's caller, 2 for its caller, and so on.</param>
-    public LuaError Error(string message, int level = 1) =>
-        Raise(CallSite.Find(State.GetCallStackFrames(), level) is { } site ? $"{site.Position} {message}" : message);
+    public LuaError Error(string message, int level = 1)
+    {
+        ChargeCopy(message.Length);
+        var site = CallSite.Find(State.GetCallStackFrames(), level);
+        return Raise(site is null ? message : $"{site.Value.Position} {message}");
+    }
 
     /// <summary>Creates an error of an operator. As in Lua, it has no position if a library applied that.</summary>
     public LuaError OperatorError(string message) =>

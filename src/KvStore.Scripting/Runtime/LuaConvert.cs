@@ -14,11 +14,7 @@ internal static class LuaConvert
         value.Type == LuaValueType.LightUserData ? "userdata" : value.TypeToString();
 
     /// <summary>Reads a value whose type is number. Unlike <c>TryRead</c>, this rejects numeric strings.</summary>
-    public static bool IsNumber(LuaValue value, out double number)
-    {
-        number = 0;
-        return value.Type == LuaValueType.Number && value.TryRead(out number);
-    }
+    public static bool IsNumber(LuaValue value, out double number) => value.TryReadNumber(out number);
 
     /// <summary>Returns a string as it is, a number formatted as a string, and null for any other type.</summary>
     public static string? AsString(LuaValue value) => value.Type switch
@@ -50,14 +46,20 @@ internal static class LuaConvert
     public static ReadOnlySpan<char> TrimNumber(string text) =>
         (text.IndexOf('\0') is >= 0 and var end ? text.AsSpan(0, end) : text).Trim(" \t\n\r\f\v");
 
+    private static double? ParseHexadecimal(ReadOnlySpan<char> digits)
+    {
+        var bytes = new byte[digits.Length];
+        Encoding.Latin1.GetBytes(digits, bytes);
+        return Score.TryParseHexadecimal(bytes, out var value) ? value : null;
+    }
+
     // Accepts what C's strtod does.
     private static double? ParseNumber(string input)
     {
         var text = TrimNumber(input);
         var magnitude = (text is ['+' or '-', ..] ? text[1..] : text) switch
         {
-            ['0', 'x' or 'X', .. var digits] =>
-                Score.TryParseHexadecimal(Encoding.Latin1.GetBytes(digits.ToArray()), out var value) ? value : null,
+            ['0', 'x' or 'X', .. var digits] => ParseHexadecimal(digits),
             [(>= '0' and <= '9') or '.', ..] and var digits =>
                 double.TryParse(digits, NumberStyles.Float, CultureInfo.InvariantCulture, out var value) ? value : null,
             var word when Ascii.EqualsIgnoreCase(word, "inf") || Ascii.EqualsIgnoreCase(word, "infinity") =>

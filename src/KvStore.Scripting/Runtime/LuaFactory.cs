@@ -6,8 +6,20 @@ namespace KvStore.Scripting;
 internal static class LuaFactory
 {
     /// <param name="name">The name that error messages use for the function.</param>
-    public static LuaFunction CreateFunction(string name, HostFunction body) =>
-        new(name, (frame, _) => new ValueTask<int>(body(new LuaCall(frame))));
+    public static LuaFunction CreateFunction(string name, HostFunction body) => new(name, WithCharge(body));
+
+    /// <summary>
+    /// Adapts a host function to the interpreter. Every one passes through here, so that the script is charged for the
+    /// time and the memory of each call even if the function itself charges nothing.
+    /// </summary>
+    public static Func<LuaFunctionExecutionContext, CancellationToken, ValueTask<int>> WithCharge(HostFunction body) =>
+        (frame, _) =>
+        {
+            var context = ScriptContext.Current;
+            var resultCount = body(new LuaCall(frame, context));
+            context.ChargeIfDue();
+            return new ValueTask<int>(resultCount);
+        };
 
     /// <summary>Creates functions as named members of a library.</summary>
     public static (LuaValue Name, LuaValue Value)[] CreateFunctions(

@@ -34,6 +34,10 @@ internal static class LuaInternals
     [UnsafeAccessor(UnsafeAccessorKind.Method)]
     public static extern bool TryReadTable(this ref LuaValue value, out LuaTable table);
 
+    /// <summary>Reads a value whose type is number, faster than <c>TryRead</c> does.</summary>
+    [UnsafeAccessor(UnsafeAccessorKind.Method)]
+    public static extern bool TryReadNumber(this ref LuaValue value, out double number);
+
     /// <summary>Ends the sharing of the stack's registers, from an index on, with closures.</summary>
     [UnsafeAccessor(UnsafeAccessorKind.Method)]
     public static extern void CloseUpValues(LuaState state, int frameBase);

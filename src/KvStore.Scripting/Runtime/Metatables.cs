@@ -160,7 +160,7 @@ internal static class Metatables
 
             if (table.TryGetValue(key, out _) || Find(target, "__newindex") is not { } handler)
             {
-                table[key] = call[2];
+                table.Store(key, call[2]);
                 return call.Return();
             }
 

@@ -5,7 +5,7 @@ namespace KvStore.Scripting;
 
 /// <summary>A <see cref="HostFunction"/> that stands for an instruction, and so is no level of the stack.</summary>
 internal sealed class OperatorFunction(string name, HostFunction body)
-    : LuaFunction(name, (frame, _) => new ValueTask<int>(body(new LuaCall(frame))))
+    : LuaFunction(name, LuaFactory.WithCharge(body))
 {
     private const int WrapperLine = -1;
 

@@ -22,6 +22,7 @@ internal static class ReplyConverter
         }
 
         context.DeclareString(reply.Text.Length);
+        context.Reserve((long)reply.Text.Length * sizeof(char));
         var isResp3 = context.IsResp3;
         var text = ToLuaString(reply.Text.Span);
         return reply.Kind switch
@@ -40,8 +41,13 @@ internal static class ReplyConverter
     public static LuaTable CreateTaggedTable(string tag, LuaValue value) => new(0, 1) { [tag] = value };
 
     /// <summary>Creates a status or error reply from a Lua string. Line breaks would corrupt the protocol.</summary>
-    public static Reply CreateSingleLineReply(ReplyKind kind, string text) =>
-        new(kind, Text: Encoding.Latin1.GetBytes(text.Replace('\r', ' ').Replace('\n', ' ')));
+    public static Reply CreateSingleLineReply(ReplyKind kind, string text)
+    {
+        var line = Encoding.Latin1.GetBytes(text);
+        line.AsSpan().Replace((byte)'\r', (byte)' ');
+        line.AsSpan().Replace((byte)'\n', (byte)' ');
+        return new Reply(kind, Text: line);
+    }
 
     /// <summary>Converts bytes to a Lua string, which has one character for each.</summary>
     public static string ToLuaString(ReadOnlySpan<byte> bytes)
@@ -63,6 +69,7 @@ internal static class ReplyConverter
     {
         var isResp3 = context.IsResp3;
         var replies = context.DecodeItems(reply);
+        context.Reserve((long)replies.Length * HeapTracer.ValueBytes);
         if (reply.Kind == ReplyKind.Array || (!isResp3 && reply.Kind != ReplyKind.MapOrPairs))
         {
             var array = new LuaTable(Math.Max(replies.Length, 2), 0); // With less, it would start at 8.

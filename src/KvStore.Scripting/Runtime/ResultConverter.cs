@@ -74,6 +74,7 @@ internal struct ResultConverter(ScriptContext context)
 
     private Reply ConvertTable(LuaTable table, int depth)
     {
+        context.ChargeIfDue(); // The previous table may have been large, and yet have had few items.
         if (LuaConvert.IsNumber(table["double"], out var number))
         {
             Hold(Score.MaxTextBytes);
@@ -96,14 +97,14 @@ internal struct ResultConverter(ScriptContext context)
         if (table["map"].TryRead<LuaTable>(out var map))
         {
             var emptiedPairs = FindEmptied(map, depth)?.Items?.SelectMany(static (item, i) => new[] { i + 1, item });
-            LuaValue[] pairs = [.. map.SelectMany(static pair => new[] { pair.Key, pair.Value })];
+            var pairs = map.SelectMany(static pair => new[] { pair.Key, pair.Value });
             return Reply.Map([.. emptiedPairs ?? [], .. ConvertAll(pairs, depth)]);
         }
 
         if (table["set"].TryRead<LuaTable>(out var set))
         {
             var emptiedKeys = FindEmptied(set, depth)?.Items?.Select(static (_, i) => (Reply)(i + 1));
-            return Reply.Set([.. emptiedKeys ?? [], .. ConvertAll([.. set.Select(static pair => pair.Key)], depth)]);
+            return Reply.Set([.. emptiedKeys ?? [], .. ConvertAll(set.Select(static pair => pair.Key), depth)]);
         }
 
         return FindEmptied(table, depth) ?? ConvertArray(table, depth);
@@ -121,9 +122,10 @@ internal struct ResultConverter(ScriptContext context)
         return depth + GetHeight(converted) > MaxDepth + 1 ? TooDeep : converted;
     }
 
-    private Reply[] ConvertAll(LuaValue[] values, int depth)
+    private Reply[] ConvertAll(IEnumerable<LuaValue> source, int depth)
     {
-        Hold((long)values.Length * ItemBytes);
+        Hold(source.LongCount() * ItemBytes);
+        var values = source.ToArray(); // A conversion can empty the table.
         var items = new Reply[values.Length];
         for (var i = 0; i < items.Length; i++)
         {
@@ -163,7 +165,7 @@ internal struct ResultConverter(ScriptContext context)
             items[i] = Convert(table[i + 1], depth);
             if (isEmptied)
             {
-                table[i + 1] = LuaValue.Nil;
+                table.Store(i + 1, LuaValue.Nil);
             }
         }
 

@@ -9,9 +9,10 @@ namespace KvStore.Scripting;
 /// Time is measured in the steps of <see cref="ExecutionBudget.Steps"/>, each roughly a microsecond of work. CPU time
 /// and allocations are read per thread, so a context must be created and used on a single thread.
 /// <para>
-/// A script can be stopped only when it is charged. Host functions charge it as they loop, and the interpreter calls
-/// a hook after a number of instructions. One instruction can read a whole string or table, so that number falls as
-/// the script's strings and its memory grow.
+/// A script can be stopped only when it is charged. That happens before a large allocation (<see cref="Reserve"/>), in
+/// the loops of host functions, after each of their calls (<see cref="ChargeIfDue"/>), and in a hook that the
+/// interpreter calls after a number of instructions. One instruction can read a whole string or table, so that number
+/// falls as the script's strings and its memory grow.
 /// </para>
 /// </remarks>
 internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor executor, ScriptMemory memory)
@@ -28,6 +29,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
 
     private const int MaxInstructionsPerHook = 500;
     private const int MaxCharactersPerHook = 32 << 20; // Hashing them takes some tens of milliseconds.
+    private const int MaxSharedCharactersPerHook = 4 << 20; // On a thread for which other clients wait.
     private const int MemoryBytesPerCharacter = 128; // Scanning so much of a table costs as much as one character.
 
     // For a library's top-level code, which only defines functions. Otherwise the caller sets the limits.
@@ -43,17 +45,29 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     private const int PublicationOverheadBytes = 128;
 
     // Measured CPU time counts at a quarter of its value, so it only overrides estimates that are far too low.
-    private const int CpuMicrosecondsPerStep = 4;
+    internal const int CpuMicrosecondsPerStep = 4;
 
-    // The Lua registry holds host data and is invisible to scripts.
-    private const int RegistryKey = 1;
+    // Allocations count as steps, so that the checkpoint, which enforces the limit on memory, keeps pace with them.
+    private const int AllocatedBytesPerStep = 4 << 10;
+    private const int MaxUnchargedBytes = 64 << 10;
+
+    // Only a script on a dedicated thread counts toward the memory of its client.
+    private const int MaxSharedThreadBytes = 16 << 20;
 
     private static readonly LuaFunction Hook = LuaFactory.CreateFunction("hook", ChargeInstructions);
+
+    [ThreadStatic]
+    private static ScriptContext? _current;
+
+    private readonly int _charactersPerHook =
+        txn.Budget.MaxSteps == long.MaxValue ? MaxCharactersPerHook : MaxSharedCharactersPerHook;
 
     private readonly long _stepsAtStart = txn.Budget.Steps;
     private readonly long _bytesAtStart = memory.Bytes;
     private bool _isMeasurementScheduled;
     private TimeSpan _chargedCpuTime = ThreadCpuTime.Now;
+    private long _chargedAllocatedBytes = GC.GetAllocatedBytesForCurrentThread();
+    private long _chargedTickCount = Environment.TickCount64;
     private long _estimatedSteps; // Charged since _chargedCpuTime was read.
     private long _pendingNanoseconds;
     private LuaState? _state;
@@ -68,6 +82,9 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
 
     /// <summary>The transaction in which the script runs.</summary>
     public Transaction Transaction => txn;
+
+    /// <summary>The estimate of what the script keeps alive.</summary>
+    public ScriptMemory Memory => memory;
 
     /// <summary>Whether write commands are rejected.</summary>
     public bool IsReadOnly { get; set; }
@@ -95,26 +112,27 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
 
     public CjsonOptions CjsonOptions => field ??= new();
 
-    /// <summary>Returns the context of the script that is running in a Lua state.</summary>
-    public static ScriptContext From(LuaState state) => state.Registry[RegistryKey].Read<ScriptContext>();
+    /// <summary>The context of the script that is running on this thread.</summary>
+    public static ScriptContext Current => _current!;
 
-    public static void Detach(LuaState state) => state.Registry[RegistryKey] = LuaValue.Nil;
+    public static void Detach() => _current = null;
 
-    /// <summary>Makes this context available to host functions through <see cref="From"/>, and sets the hook.</summary>
+    /// <summary>Makes this context the <see cref="Current"/> one, and sets the hook.</summary>
     public void Attach(LuaState state, LuaTable globals)
     {
         _state = state;
         Globals = globals;
-        state.Registry[RegistryKey] = LuaValue.FromObject(this);
+        _current = this;
         state.SetHook(Hook, "", _instructionsPerHook);
     }
 
     /// <summary>Declares the length of a string that the script can use. A long one makes the hook run more.</summary>
     public void DeclareString(long length)
     {
-        if (length * _instructionsPerHook > MaxCharactersPerHook)
+        if (length * _instructionsPerHook > _charactersPerHook)
         {
-            LimitInstructionsPerHook((int)Math.Max(MaxCharactersPerHook / length, 1));
+            txn.Budget.RequireDedicatedThreadIfLarge(length);
+            LimitInstructionsPerHook((int)Math.Max(_charactersPerHook / length, 1));
         }
     }
 
@@ -146,14 +164,44 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
         }
     }
 
+    /// <summary>Charges an allocation before it is made, so that a script without room for it ends first.</summary>
+    /// <inheritdoc cref="Charge" path="/exception"/>
+    public void Reserve(long bytes)
+    {
+        if (bytes >= AllocatedBytesPerStep)
+        {
+            memory.ReservedBytes = bytes;
+            Charge(bytes / AllocatedBytesPerStep);
+            memory.ReservedBytes = 0;
+        }
+    }
+
+    /// <summary>
+    /// Charges what the script has used if that is much: if it has allocated a lot, or if the system's coarse clock,
+    /// which is far cheaper to read than the CPU time, has ticked.
+    /// </summary>
+    /// <inheritdoc cref="Charge" path="/exception"/>
+    public void ChargeIfDue()
+    {
+        var tickCount = Environment.TickCount64;
+        if (tickCount != _chargedTickCount
+            || GC.GetAllocatedBytesForCurrentThread() - _chargedAllocatedBytes > MaxUnchargedBytes)
+        {
+            _chargedTickCount = tickCount;
+            Charge(0);
+        }
+    }
+
     /// <summary>Accounts for work, which lets the transaction's budget enforce its limits.</summary>
-    /// <param name="steps">The estimated cost. Pass 0 to charge only the CPU time used since the last call.</param>
+    /// <param name="steps">The estimated cost. Pass 0 to charge only the measured CPU time and allocations.</param>
     /// <exception cref="ScriptLimitException">The script has exceeded a limit.</exception>
     /// <exception cref="ExecutionInterruptedException">The script has exceeded this thread's step budget.</exception>
     public void Charge(long steps)
     {
-        txn.Budget.Steps += steps;
-        _estimatedSteps += steps;
+        var allocationSteps = (GC.GetAllocatedBytesForCurrentThread() - _chargedAllocatedBytes) / AllocatedBytesPerStep;
+        _chargedAllocatedBytes += allocationSteps * AllocatedBytesPerStep;
+        txn.Budget.Steps += steps + allocationSteps;
+        _estimatedSteps += steps + allocationSteps;
         var cpuTime = ThreadCpuTime.Now;
         if (cpuTime != _chargedCpuTime)
         {
@@ -164,6 +212,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
         }
 
         var bytes = memory.Bytes;
+        txn.Budget.RequireDedicatedThreadIfLarge(bytes / (MaxSharedThreadBytes / Limits.LargeBytes));
         if (RegisteredFunctions is not null)
         {
             ThrowIfLoadIsExcessive(bytes - _bytesAtStart);
@@ -201,8 +250,12 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     public (int Start, int Length)[] GetArgumentRanges(int count) =>
         count <= _argumentRanges.Length ? _argumentRanges : _argumentRanges = new (int, int)[Math.Max(count, 16)];
 
-    /// <summary>Counts a part of the script's reply as alive.</summary>
-    public void HoldReply(long bytes) => memory.Hold(bytes);
+    /// <summary>Counts a part of the script's reply, which is about to be allocated, as alive.</summary>
+    public void HoldReply(long bytes)
+    {
+        Reserve(bytes);
+        memory.Hold(bytes);
+    }
 
     /// <summary>Executes a Redis command for the script. A command's failure is returned as an error reply.</summary>
     /// <exception cref="ScriptLimitException">The script has exceeded a limit.</exception>
@@ -237,14 +290,13 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     {
         var context = call.Context;
         context.MeasureIfScheduled();
-        context._pendingNanoseconds += context._instructionsPerHook * NanosecondsPerInstruction;
         if (call.State.Stack.Count > LargeStackSlots)
         {
             context.LimitInstructionsPerHook(InstructionsPerHookOnLargeStack);
             CheckListLength(call.State.Stack.Count - call.State.GetCallStackFrames()[^2].Base);
         }
 
-        context.ChargePending();
+        context.ChargeNanoseconds(context._instructionsPerHook * NanosecondsPerInstruction);
         return call.Return();
     }
 

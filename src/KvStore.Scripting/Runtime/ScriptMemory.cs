@@ -22,10 +22,13 @@ public sealed class ScriptMemory(Transaction txn)
     private long? _recentBytesAtCommand;
 
     /// <summary>The estimate, including the writes of the script's transaction.</summary>
-    public long Bytes => KnownBytes + RecentBytes;
+    public long Bytes => KnownBytes + RecentBytes + ReservedBytes;
 
     /// <summary>The size up to which the script has room. Pauses get shorter toward it.</summary>
     public long LimitBytes { get; set; } = long.MaxValue;
+
+    /// <summary>What the script is about to allocate.</summary>
+    internal long ReservedBytes { get; set; }
 
     // A growing reply counts too, because the values that it was made of are garbage.
     internal bool IsMeasurementDue =>
@@ -42,6 +45,9 @@ public sealed class ScriptMemory(Transaction txn)
 
     private long RecentBytes =>
         _recentBytesAtCommand ?? Math.Max(GC.GetAllocatedBytesForCurrentThread() - _allocatedBytesAtMeasurement, 0);
+
+    /// <summary>Counts what another thread has allocated for the script, until the next measurement.</summary>
+    internal void AddAllocated(long bytes) => _allocatedBytesAtMeasurement -= bytes;
 
     /// <summary>Counts an allocation that stays alive outside Lua: a message, or a part of the reply.</summary>
     internal void Hold(long bytes)

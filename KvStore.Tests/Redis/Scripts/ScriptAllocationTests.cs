@@ -1,0 +1,197 @@
+using KvStore.Node.Redis;
+using KvStore.Resp;
+using KvStore.Scripting;
+using KvStore.Storage;
+using Lua;
+
+namespace KvStore.Tests.Redis;
+
+/// <summary>A script that has no room left is stopped before it allocates much, whatever it does.</summary>
+public sealed class ScriptAllocationTests : IDisposable
+{
+    private const int RoomBytes = 100_000;
+    private const int MaxAllocatedBytes = 700_000;
+    private const int Length = 800_000;
+    private const string FullArray = "local t = {} for i = 1, 2^15 do t[i] = i end local k = 2^15 + 1";
+
+    private static readonly byte[] LongValue = new byte[Length];
+
+    // Each function gets each list of arguments. The string s is long, and starts and ends as given.
+    private static readonly (string Start, string End, string Arguments)[] Calls =
+    [
+        ("0x", "", "s"),
+        ("\"", "\\n\"", "s"),
+        ("-a ", "", "s"),
+        ("\u00DB\0\u000C\0\0", "", "s"),
+        ("", "", "s, 2, -2"),
+        ("^", "", "s, s, s"),
+        ("", "", "s, '^1', '%0'"),
+        ("", "", "'1', '1', s"),
+        ("", "", "'%s', s"),
+        ("", "\0", "'s', s"),
+        ("", "", "false, s"),
+        ("", "", "{s, s}"),
+        ("", "", "{[s] = 1}"),
+        ("", "", "{1, 2}, s"),
+        ("", "", "function() local piece = s s = nil return piece end"),
+    ];
+
+    private readonly CommandHarness _store = new();
+
+    public static TheoryData<string> Functions => [.. ListFunctions(BaseLibrary.Globals, prefix: "")];
+
+    [Theory]
+    [MemberData(nameof(Functions))]
+    [Trait(Speed.Trait, Speed.Medium)]
+    public void Every_library_function_asks_before_it_allocates(string function) => Assert.All(Calls, call =>
+        AssertAllocatesLittle(setup: "", $"{function}({call.Arguments})", call.Start, call.End));
+
+    [Theory]
+    [InlineData(FullArray, "t[k] = 1")]
+    [InlineData(FullArray, "t[32769] = 1")]
+    [InlineData(FullArray, "local function f() t[k] = 1 end f()")]
+    [InlineData(FullArray, "setmetatable({}, {__newindex = t})[k] = 1")]
+    [InlineData(
+        "cjson.decode_array_with_array_mt(true) local t = cjson.decode('[]') for i = 1, 2^15 do t[i] = i end",
+        "t[#t + 1] = 1")]
+    [InlineData(FullArray, "rawset(t, k, 1)")]
+    [InlineData(FullArray, "table.insert(t, 1)")]
+    [InlineData(FullArray, "table.insert(t, 1, 1)")]
+    [InlineData("local t = {} for i = 1, 7e3 do t[i] = i end", "for i = 1, 20 do _ = {unpack(t)} end")]
+    [InlineData("", "_ = s .. s")]
+    [InlineData("", "_ = _G[s]")]
+    [InlineData("", "redis.call('get')")]
+    [InlineData("", "error(s, 0)")]
+    [InlineData("", "return s")]
+    [InlineData("", "return {err = s}")]
+    public void An_instruction_or_a_conversion_asks_before_it_allocates(string setup, string work) =>
+        AssertAllocatesLittle(setup, work);
+
+    [Theory]
+    [InlineData("local s = ('x'):rep(3e6)")]
+    [InlineData("local t = {} for i = 1, 20 do t[i] = ARGV[1]:sub(2) end")]
+    public void A_script_with_much_memory_leaves_even_the_replication_loop(string source)
+    {
+        var txn = _store.BeginTransaction();
+        var script = Script.GetOrCompile(Encoding.ASCII.GetBytes(source), txn);
+        var request = Arguments.Create("EVAL"u8.ToArray(), default, "0"u8.ToArray(), LongValue);
+        txn.Budget.MaxSteps = 1_000_000;
+
+        Assert.Throws<ExecutionInterruptedException>(
+            () => ScriptEngine.Run(script, (_, _, _) => Reply.Ok, txn, request, 0, isReadOnly: false));
+    }
+
+    [Theory]
+    [InlineData("EVAL", "return 1 --PADDING", "0")]
+    [InlineData("EVAL", "loadstring((' '):rep(2e5))", "0")]
+    [InlineData("SCRIPT", "LOAD", "return 2 --PADDING")]
+    [InlineData("FUNCTION", "LOAD", "#!lua name=a\n--PADDING")]
+    [InlineData("FUNCTION", "LOAD", "#!lua name=a\nlocal s = ('x'):rep(2e6) for i = 1, 1e5 do end")]
+    public void Compiling_and_loading_count_toward_the_memory_of_the_client(params string[] command)
+    {
+        var txn = _store.BeginTransaction();
+        var budget = UnrestrictedCaller.CreateBudget(100 << 20);
+        txn.Caller = new UnrestrictedCaller { Budget = budget };
+        var peakBytes = 0L;
+        txn.Budget.Checkpoint = () => peakBytes = Math.Max(peakBytes, budget.UsedBytes);
+        var request = Arguments.Create([.. command.Select(argument =>
+            Encoding.ASCII.GetBytes(argument.Replace("PADDING", new string('x', 200_000), StringComparison.Ordinal)))]);
+
+        HandlerLimits.Run(((ScriptCommand)BuiltInCommands.Table.Find(request[0].Span)!).Handler, txn, request);
+
+        Assert.InRange(peakBytes, 3_000_000, long.MaxValue);
+    }
+
+    [Fact]
+    public void A_function_that_charges_nothing_is_charged_when_it_returns()
+    {
+        var txn = _store.BeginTransaction();
+        var state = LuaState.Create();
+        var function = LuaFactory.CreateFunction("new", static call => call.Return(new string('x', Length)));
+        new ScriptContext(txn, static (_, _, _) => 0, new ScriptMemory(txn)).Attach(state, new LuaTable());
+
+        LuaCall.GetResult(state.CallAsync(function, []));
+        ScriptContext.Detach();
+
+        Assert.InRange(txn.Budget.Steps, 300, long.MaxValue);
+    }
+
+    [Fact]
+    public void A_long_compilation_can_be_killed()
+    {
+        var txn = _store.BeginTransaction();
+        var caller = new UnrestrictedCaller();
+        txn.Caller = caller;
+        var checksWhileCompiling = 0;
+        txn.Budget.Checkpoint = () =>
+        {
+            // RunningScripts adds its own check. The first call precedes the parser.
+            if (!txn.Budget.Checkpoint!.HasSingleTarget && ++checksWhileCompiling == 2)
+            {
+                Assert.True(caller.RunningScripts.Kill(isFunction: false));
+            }
+        };
+
+        Assert.Throws<ExecutionAbortedException>(
+            () => Script.GetOrCompile(Encoding.ASCII.GetBytes("return 'killed'".PadRight(20_000)), txn));
+    }
+
+    [Fact]
+    public void The_descriptions_of_functions_count_toward_the_read_limit()
+    {
+        const string Library = """
+            #!lua name=a
+            local text = ('x'):rep(1e4)
+            for i = 1, 100 do redis.register_function{function_name = 'f' .. i, callback = next, description = text} end
+            """;
+        _store.Run("FUNCTION", "LOAD", Library);
+
+        _store.Run("FUNCTION", "LIST");
+
+        Assert.InRange(ExecutionBudget.MinLimitBytes - _store.RemainingReadBytes, 1_000_000, 3_000_000);
+    }
+
+    public void Dispose() => _store.Dispose();
+
+    private static IEnumerable<string> ListFunctions(LuaTable library, string prefix) => library.SelectMany(member =>
+        member.Value.Type == LuaValueType.Function ? [$"{prefix}{member.Key}"]
+        : Metatables.Find(member.Value, "__index") is { } content
+            ? ListFunctions(content.Read<LuaTable>(), $"{member.Key}.")
+            : []);
+
+    private void AssertAllocatesLittle(string setup, string work, string start = "", string end = "")
+    {
+        var txn = _store.BeginTransaction();
+        var source = $"local s, _ = ARGV[1] {setup} redis.call('mark') {work}";
+        var script = Script.GetOrCompile(Encoding.ASCII.GetBytes(source), txn);
+        var text = Encoding.Latin1.GetBytes(start.PadRight(setup.Length == 0 ? Length : 0, '1') + end);
+        var request = Arguments.Create("EVAL"u8.ToArray(), default, "0"u8.ToArray(), text);
+        var memory = new ScriptMemory(txn);
+        var allocatedBytesAtMark = 0L;
+
+        var failure = Record.Exception(() => ScriptEngine.Run(
+            script, (_, call, _) => Execute(call), txn, request, 0, isReadOnly: false, memory: memory));
+
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - allocatedBytesAtMark, 0, MaxAllocatedBytes);
+        Assert.True(failure is null or ExecutionAbortedException, $"{failure}");
+
+        Reply Execute(Arguments call)
+        {
+            if (!call.Is(0, "MARK"u8))
+            {
+                return LongValue;
+            }
+
+            var limitBytes = memory.Bytes + RoomBytes;
+            allocatedBytesAtMark = GC.GetAllocatedBytesForCurrentThread();
+            txn.Budget.Checkpoint = () =>
+            {
+                if (memory.Bytes > limitBytes)
+                {
+                    throw new ExecutionAbortedException("OOM");
+                }
+            };
+            return Reply.Ok;
+        }
+    }
+}

@@ -8,7 +8,7 @@ namespace KvStore.SystemTests.Disk;
 public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const int DiskMegabytes = 256;
-    private const string UnlimitedSet = "\"#!lua flags=allow-oom\nreturn redis.call('SET', KEYS[1], ARGV[1])\"";
+    private const string Rewrite = "\"redis.call('RENAME', KEYS[1], KEYS[2]) redis.call('RENAME', KEYS[2], KEYS[1])\"";
 
     private ProcessCluster Cluster => field ??= new(output) { Size = 3 };
 
@@ -94,7 +94,7 @@ public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
             Array.ForEach(nodes, node => Cluster.GetDisk(node).Fill());
             foreach (var candidate in Cluster.Nodes)
             {
-                await candidate.ExecuteAsync($"EVAL {UnlimitedSet} 1 key0001 {Cluster.Written["key0001"]}");
+                await candidate.ExecuteAsync($"EVAL {Rewrite} 2 key0001 renamed");
             }
 
             foreach (var node in nodes)

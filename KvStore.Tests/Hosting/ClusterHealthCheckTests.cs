@@ -15,7 +15,8 @@ public sealed class ClusterHealthCheckTests
         await using var cluster = await TestCluster.StartAsync(
             new() { Size = 1, Secret = "the cluster's secret", Settings = { ["QUOTA_MB"] = $"{QuotaMb}" } });
         await using var proxy = await cluster.StartProxyAsync();
-        await ExceedQuotaAsync(proxy.RedisPort);
+        using var redis = await RedisClient.ConnectAsync(proxy.RedisPort);
+        await QuotaFiller.ExceedAsync(redis, QuotaMb);
         await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
         builder.Configuration["Parameters:shop-cluster-secret"] = cluster.Secret;
         var resource = builder.AddKvStore("shop").WithFollowers(0).Resource;
@@ -36,22 +37,4 @@ public sealed class ClusterHealthCheckTests
 
     private static void Allocate(EndpointAnnotation endpoint, Uri address) =>
         endpoint.AllocatedEndpoint = new AllocatedEndpoint(endpoint, address.Host, address.Port);
-
-    private static async Task ExceedQuotaAsync(int redisPort)
-    {
-        const string Script = "\"#!lua flags=allow-oom\nreturn redis.call('SET', KEYS[1], ARGV[1])\"";
-        using var redis = await RedisClient.ConnectAsync(redisPort);
-        var random = new Random(1);
-
-        // Twice the quota, so that no compaction can bring the data below it.
-        for (var i = 0; i < 2 * QuotaMb; i++)
-        {
-            var value = RandomValue.Create(random, 1 << 20);
-            Assert.Equal("+OK", await redis.ExecuteAsync($"EVAL {Script} 1 filler{i} {value}"));
-        }
-
-        await Eventually.IsTrueAsync(
-            "the quota to be exceeded",
-            async () => (await redis.ExecuteAsync("INFO disk")).Contains("quota_exceeded:1", StringComparison.Ordinal));
-    }
 }

@@ -106,6 +106,7 @@ public sealed class ScriptEngine
 
         if (context.AllowsOom)
         {
+            txn.Growth.HasAllowOomData |= txn.Growth.HasAddedData;
             txn.Growth.HasAddedData = hadAddedData;
         }
 

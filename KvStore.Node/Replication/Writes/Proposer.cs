@@ -296,17 +296,14 @@ internal sealed class Proposer(
             command.LargeReply = null;
         }
 
-        if (command.Transaction is not { Growth.HasAddedData: true } txn)
+        if (command.Transaction is not { Entry.DataBytes: var bytes } txn)
         {
             return Verdict.Append.Instance;
         }
 
         // A large write in progress has a claim to its space until it is applied.
-        var bytes = txn.Entry!.DataBytes;
         var neededBytes = bytes + (_largeWrites.Run?.TotalBytes ?? 0L);
-        if (neededBytes < headroomBytes
-            || !txn.GrowsData
-            || (txn.ConsumesData && neededBytes - quota.GetOverdraftBytes() < headroomBytes))
+        if (neededBytes < headroomBytes || quota.TryOverdraw(txn, excessBytes: neededBytes - headroomBytes))
         {
             headroomBytes -= bytes;
             return Verdict.Append.Instance;

@@ -1,5 +1,7 @@
 using System.Net;
+using KvStore.Node.Replication;
 using KvStore.Tests.Proxy;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Api;
 
@@ -24,15 +26,8 @@ public sealed class QuotaTests
         // A write that could never fit is refused although the cluster is empty.
         AssertOutOfSpace(await redis.ExecuteAsync($"SET large {RandomValue.Create(random, (QuotaMb + 1) << 20)}"));
 
-        // The first refusal can be temporary, because a compaction still frees some space. allow-oom goes beyond that.
-        const string Script = "\"#!lua flags=allow-oom\nreturn redis.call('SET', KEYS[1], ARGV[1])\"";
-        for (var i = 0; i < QuotaMb + 1; i++)
-        {
-            var value = RandomValue.Create(random, 1 << 20);
-            Assert.Equal("+OK", await redis.ExecuteAsync($"EVAL {Script} 1 filler{i} {value}"));
-        }
-
-        await WaitForInfoAsync(redis, "quota_exceeded:1");
+        await QuotaFiller.ExceedAsync(redis, QuotaMb);
+        var rejectionCount = cluster.Leader.Services.GetRequiredService<DiskQuota>().RejectionCount;
         var lastIndex = await cluster.GetLastIndexAsync();
         AssertOutOfSpace(await redis.ExecuteAsync("SET new 1"));
         var more = new string('x', 1_000);
@@ -44,7 +39,7 @@ public sealed class QuotaTests
         AssertOutOfSpace(await proxy.Client.PostAsync("/batch", new { writes }));
         (await proxy.Client.PutKeyAsync("stored", "value", idempotencyKey: "first")).AssertOk();
         Assert.Equal(lastIndex, await cluster.GetLastIndexAsync());
-        await WaitForInfoAsync(redis, "quota_rejections:6");
+        await WaitForInfoAsync(redis, $"quota_rejections:{rejectionCount + 5}");
 
         Assert.Equal("$5 value", await redis.ExecuteAsync("GET stored"));
         Assert.Equal("*2 $1 a :1", await ExecuteTransactionAsync(redis, "LPOP queue", "EXPIRE queue 100"));

@@ -117,6 +117,36 @@ public sealed class DataGrowthTests : IDisposable
         Assert.True(_store.GrowsData);
     }
 
+    [Theory]
+    [InlineData("RENAME k longer", 1)]
+    [InlineData("EXPIRE k 10", 1)]
+    [InlineData("HEXPIRE h 10 FIELDS 1 a", 1)]
+    [InlineData("XREADGROUP GROUP g c STREAMS x >", 1)]
+    [InlineData("RENAME k j", 0)]
+    [InlineData("LMOVE l l LEFT RIGHT", 0)]
+    [InlineData("XCLAIM x g c 0 1-1", 0)]
+    [InlineData("LPOP l", 0)]
+    [InlineData("XTRIM x MAXLEN 1", 0)]
+    [InlineData("FLUSHALL", 0)]
+    [InlineData("DEL h", -1)]
+    [InlineData("XACK x g 1-1", -1)]
+    [InlineData("XGROUP DELCONSUMER x g c", -1)]
+    public void The_metadata_of_a_write_that_adds_no_data_is_measured(string command, int sign) =>
+        Assert.Equal(sign, Math.Sign(_store.Prepare(command.Split(' ')).MetadataGrowthBytes));
+
+    [Theory]
+    [InlineData(100, false)]
+    [InlineData(9_000, true)]
+    public void A_deleted_value_is_certain_to_make_room_only_for_a_short_one(int length, bool mayGrow)
+    {
+        _store.Run("SET", "k", new string('0', 10_000));
+
+        var txn = _store.Prepare("EVAL", $"redis.call('DEL', 'k') redis.call('SET', 'j', ('x'):rep({length}))", "0");
+
+        Assert.False(txn.GrowsData);
+        Assert.Equal(mayGrow, txn.MayGrowData);
+    }
+
     public void Dispose() => _store.Dispose();
 
     private void Run(string command) =>

@@ -11,7 +11,7 @@ internal static class ScriptHeader
     /// <summary>The flag that declares that a script or function does not write.</summary>
     public const string ReadOnlyFlag = "no-writes";
 
-    /// <summary>The flag that exempts a script or function from the quota.</summary>
+    /// <summary>The flag that lets a script or function use a part of the overdraft of the quota.</summary>
     public const string AllowOomFlag = "allow-oom";
 
     /// <summary>The error for a name that fails <see cref="IsValidName"/>, without an error code.</summary>

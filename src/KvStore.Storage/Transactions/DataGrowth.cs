@@ -8,7 +8,12 @@ public struct DataGrowth
 {
     private const int MaxLockBytes = 4 << 10;
 
+    // A long row may have been compressed to almost nothing, so deleting it is not certain to free more than this.
+    private const int MaxCertainRowBytes = 256;
+
     private long _elementGrowthBytes; // An upper bound, because the values of deleted elements are not read.
+    private long _uncertainBytes; // What the deleted and replaced rows have beyond MaxCertainRowBytes.
+    private long _elementMetadataBytes;
     private bool _hasDeletedElements;
 
     /// <summary>Whether the writes that are made now add data, like those of <c>SET</c> but not <c>LPOP</c>.</summary>
@@ -16,6 +21,12 @@ public struct DataGrowth
 
     /// <summary>Whether anything was written while <see cref="IsAddingData"/> was set.</summary>
     public bool HasAddedData { get; set; }
+
+    /// <summary>Takes the place of <see cref="HasAddedData"/> for a script with <c>allow-oom</c>.</summary>
+    public bool HasAllowOomData { get; set; }
+
+    /// <summary>Whether the added data includes a function or a script, which no deletion makes up for.</summary>
+    public bool HasAddedCode { get; set; }
 
     /// <summary>Whether a key was moved to another database, which adds no data but grows that database.</summary>
     public bool HasMovedKey { get; set; }
@@ -31,27 +42,47 @@ public struct DataGrowth
     {
         _elementGrowthBytes += isDeletion ? -bytes : bytes;
         _hasDeletedElements |= isDeletion && !IsAddingData;
+        CountRemovedRow(isDeletion ? bytes : 0);
     }
 
     /// <summary>Declares that a write replaces an element, so that only the difference counts as growth.</summary>
-    internal void CountReplacedElement(in Row row) =>
-        _elementGrowthBytes -= ElementRow.PrefixBytes + row.Key.Length + row.Value.Length;
+    internal void CountReplacedElement(in Row row)
+    {
+        var bytes = ElementRow.PrefixBytes + row.Key.Length + row.Value.Length;
+        _elementGrowthBytes -= bytes;
+        CountRemovedRow(bytes);
+    }
+
+    /// <summary>Notes the size of a key or an element that is deleted or replaced.</summary>
+    internal void CountRemovedRow(int bytes) => _uncertainBytes += Math.Max(bytes - MaxCertainRowBytes, 0);
+
+    /// <summary>Counts rows of consumers, pending entries or field TTLs for <see cref="MeasureMetadata"/>.</summary>
+    /// <param name="rowCount">The number of added rows; negative for removed ones.</param>
+    /// <param name="nameBytes">The size of the names in each row.</param>
+    internal void CountMetadata(int rowCount, int nameBytes) =>
+        _elementMetadataBytes += rowCount * (KeySize.OverheadBytes + nameBytes);
 
     /// <summary>Returns whether the writes have added data, and have not deleted more than that.</summary>
-    internal readonly bool IsPositive(in EntryBuilder writes)
+    internal readonly bool IsPositive(in EntryBuilder writes) => HasAddedData && !FreesMoreThan(0, writes);
+
+    /// <inheritdoc cref="Transaction.MayGrowData"/>
+    internal readonly bool MayBePositive(in EntryBuilder writes) =>
+        (HasAddedData || HasAllowOomData) && !FreesMoreThan(_uncertainBytes, writes);
+
+    /// <inheritdoc cref="Transaction.MetadataGrowthBytes"/>
+    internal readonly long MeasureMetadata(in EntryBuilder writes)
     {
-        if (!HasAddedData)
+        var bytes = _elementMetadataBytes;
+        foreach (ref readonly var write in writes.Keys)
         {
-            return false;
+            var addedRows = CountRows(KeySummary.Of(write.Row)) - CountRows(write.Replaced);
+            bytes += addedRows * (KeySize.OverheadBytes + write.Key.Length);
         }
 
-        // Elements need no check here, because a change to a collection that survives always writes its key.
-        var (deletedKeys, _, growthBytes) = Measure(writes);
-        var endsWithDeletionsOnly = deletedKeys == writes.Keys.Length && (writes.DeletesAll || deletedKeys > 0);
+        return bytes;
 
-        // A transaction that only overwrites does not qualify: its garbage could fill a disk before a compaction.
-        var deletesMoreThanItAdds = (_hasDeletedElements || deletedKeys > 0) && growthBytes < 0;
-        return !endsWithDeletionsOnly && !deletesMoreThanItAdds;
+        // The expiry index repeats the name of a key.
+        static int CountRows(KeySummary key) => (key.Exists ? 1 : 0) + (key.NextExpiryMs > 0 ? 1 : 0);
     }
 
     /// <summary>
@@ -60,6 +91,17 @@ public struct DataGrowth
     /// </summary>
     internal readonly bool IsConsuming(in EntryBuilder writes) =>
         _hasDeletedElements || (HasRunScript && Measure(writes) is { HasExpiry: true, GrowthBytes: <= MaxLockBytes });
+
+    private readonly bool FreesMoreThan(long bytes, in EntryBuilder writes)
+    {
+        // Elements need no check here, because a change to a collection that survives always writes its key.
+        var (deletedKeys, _, growthBytes) = Measure(writes);
+        var endsWithDeletionsOnly = deletedKeys == writes.Keys.Length && (writes.DeletesAll || deletedKeys > 0);
+
+        // A transaction that only overwrites does not qualify: its garbage could fill a disk before a compaction.
+        var deletesMoreThanItAdds = (_hasDeletedElements || deletedKeys > 0) && -growthBytes > bytes;
+        return !HasAddedCode && (endsWithDeletionsOnly || deletesMoreThanItAdds);
+    }
 
     private readonly (int DeletedKeys, bool HasExpiry, long GrowthBytes) Measure(in EntryBuilder writes)
     {

@@ -59,6 +59,7 @@ internal static class FunctionLibraries
             rows.Put(CreateRowKey(LibraryTag, name), source);
         }
 
+        txn.Growth.HasAddedCode = true;
         return names;
     }
 

@@ -84,7 +84,8 @@ internal static class ScriptCache
                 "ERR the loaded scripts are too large, so call SCRIPT FLUSH", loadedBytes, MaxLoadedBytes);
 
             // The first scripts are exempt from the quota, because a client may need them to delete data.
-            txn.Growth.HasAddedData |= loadedBytes > LocalScriptCache.MaxTotalBytes;
+            txn.Growth.HasAddedCode |= loadedBytes > LocalScriptCache.MaxTotalBytes;
+            txn.Growth.HasAddedData |= txn.Growth.HasAddedCode;
         }
 
         // The target of a move learns from the row that the script is no longer evictable.

@@ -18,6 +18,7 @@ namespace KvStore.Storage;
 public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
 {
     private const int BackfillBatchBytes = 1 << 20;
+    private const int MaxRowsPerItem = 3; // Its own, and one in each index.
 
     // Without the time index, each pass over the list finds a batch of the oldest items. The batches grow, because most
     // reads need few items, and the largest holds more than fit into a reply.
@@ -110,6 +111,7 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
         }
 
         AddToIndexes(id, entry);
+        stream.Transaction.Growth.CountMetadata(MaxRowsPerItem, group.Name.Length + entry.Consumer.Length);
         stream.Collection.PutRow(StreamRow.CreateKey(_prefix, id), entry.ToByteArray());
     }
 
@@ -221,6 +223,7 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
 
     private void RemoveFromIndexes(StreamId id, PendingEntry entry)
     {
+        stream.Transaction.Growth.CountMetadata(-MaxRowsPerItem, group.Name.Length + entry.Consumer.Length);
         stream.Collection.RemoveRow(StreamRow.CreateKey(GetConsumerPrefix(entry.Consumer.Span), id));
         if (group.State.HasTimeIndex)
         {

@@ -27,7 +27,7 @@ internal sealed class ShardedProcesses : IAsyncDisposable
         await Task.WhenAll(_shards[range].Select(async shard =>
         {
             shard.Nodes.Settings["SHARD"] = shard.Primary.Id;
-            shard.Nodes.Settings["SHARDS"] = list;
+            shard.Nodes.Settings["SHARDS"] = list.Contains(',') ? list : $"{list} 0-16383";
             await shard.Nodes.StartAsync();
             shard.Primary.Launch(commandPrefix: [], shard.Nodes.ToolVariables);
             await Eventually.IsTrueAsync(

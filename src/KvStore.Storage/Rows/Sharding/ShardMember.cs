@@ -7,7 +7,7 @@ public sealed record ShardMember(string Name, string Address, long Version = 1, 
 {
     /// <summary>
     /// Rises when another replication group takes the name, or when the operator declares the shard lost. It is 0 for
-    /// the shards with which the cluster was created.
+    /// the shards with which the cluster was created, and for those that joined before format 7.
     /// </summary>
     public long Incarnation { get; init; }
 

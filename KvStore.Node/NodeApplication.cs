@@ -66,7 +66,11 @@ internal static class NodeApplication
         app.UseStoreAvailability();
         app.UseRouting();
         app.MapDefaultEndpoints(mapHealth: false);
-        app.MapOpenApi("/openapi/v1.json");
+        app.MapOpenApi("/openapi/v1.json").AddEndpointFilter(async (context, next) =>
+        {
+            await Task.Yield(); // Generating the document would hold up a socket thread, and its heartbeats.
+            return await next(context);
+        });
         app.MapClusterEndpoints();
         app.MapReadEndpoints();
         WriteEndpoints.Map(app);

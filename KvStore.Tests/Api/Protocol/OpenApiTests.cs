@@ -1,4 +1,6 @@
 using System.Text.Json;
+using Microsoft.AspNetCore.OpenApi;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Api;
 
@@ -107,6 +109,28 @@ public sealed class OpenApiTests(TestCluster cluster, OpenApiTests.Fixture fixtu
 
         var deleted = (await cluster.Client.DeleteKeyAsync("described")).AssertOk();
         AssertConforms(document, GetResponseSchema(document, "/keys/{key}", "delete"), deleted, "DELETE");
+    }
+
+    // The first time takes seconds on a busy machine, for which a socket thread would hold up the heartbeats.
+    [Fact]
+    public async Task The_document_is_generated_on_the_thread_pool()
+    {
+        var wasOnPool = new List<bool>();
+        await using var single = await TestCluster.StartAsync(new TestCluster
+        {
+            Size = 1,
+            ConfigureLeaderServices = services => services.ConfigureAll<OpenApiOptions>(options =>
+                options.AddDocumentTransformer((_, _, _) =>
+                {
+                    wasOnPool.Add(Thread.CurrentThread.IsThreadPoolThread);
+                    return Task.CompletedTask;
+                })),
+        });
+
+        await GetDocumentAsync(single.Leader);
+        await GetDocumentAsync(single.Leader);
+
+        Assert.Equal([true, true], wasOnPool);
     }
 
     private static Task<JsonElement> GetDocumentAsync(TestNode node) => node.Client.GetJsonAsync("/openapi/v1.json");

@@ -8,7 +8,6 @@ namespace KvStore.SystemTests.Disk;
 public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const int DiskMegabytes = 256;
-    private const string Rewrite = "\"redis.call('RENAME', KEYS[1], KEYS[2]) redis.call('RENAME', KEYS[2], KEYS[1])\"";
 
     private ProcessCluster Cluster => field ??= new(output) { Size = 3 };
 
@@ -85,16 +84,18 @@ public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     // RocksDB allocates its write-ahead log in advance, so a node notices only after some megabytes. The quota would
-    // refuse a plain SET before that.
+    // refuse a SET before that, but not the rotation of a list, which logs an element and adds no data.
     private async Task<ProcessNode> FillUntilHaltedAsync(params ProcessNode[] nodes)
     {
+        var value = Cluster.Written["key0001"];
+        Assert.Equal(":2", await Cluster.Leader.ExecuteAsync($"RPUSH list {value} {value}"));
         ProcessNode? halted = null;
         await Eventually.IsTrueAsync($"{string.Join(" or ", nodes.Select(node => node.Id))} to halt", async () =>
         {
             Array.ForEach(nodes, node => Cluster.GetDisk(node).Fill());
             foreach (var candidate in Cluster.Nodes)
             {
-                await candidate.ExecuteAsync($"EVAL {Rewrite} 2 key0001 renamed");
+                await candidate.ExecuteAsync("LMOVE list list LEFT RIGHT");
             }
 
             foreach (var node in nodes)

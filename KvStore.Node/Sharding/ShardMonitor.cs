@@ -17,6 +17,7 @@ internal sealed partial class ShardMonitor(
     MemberChanges memberChanges,
     MoveContext context,
     Func<Uri, CancellationToken, Task<ShardInfo>> getShard,
+    TimeProvider time,
     ILogger logger) : BackgroundService
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(2);
@@ -57,7 +58,7 @@ internal sealed partial class ShardMonitor(
             && sender.MemberNames.Contains(context.Shard)
             && router.FindAddress(sender.Self) is null)
         {
-            _call = new Call(sender, context.Time.GetTimestamp());
+            _call = new Call(sender, time.GetTimestamp());
         }
     }
 
@@ -73,12 +74,12 @@ internal sealed partial class ShardMonitor(
         {
             var members = router.Map?.Members ?? [];
             await CheckAsync(stoppingToken);
-            var checkedAt = context.Time.GetTimestamp();
+            var checkedAt = time.GetTimestamp();
             do
             {
-                await Task.Delay(StartupPollInterval, context.Time, stoppingToken);
+                await Task.Delay(StartupPollInterval, time, stoppingToken);
             }
-            while (context.Time.GetElapsedTime(checkedAt) < GetPollInterval()
+            while (time.GetElapsedTime(checkedAt) < GetPollInterval()
                 && members.SequenceEqual(router.Map?.Members ?? []));
         }
     }
@@ -105,7 +106,7 @@ internal sealed partial class ShardMonitor(
         var members = Array.FindAll(
             _polls,
             poll => router.IsMember(poll.Address.Name) || router.Map?.FindMember(poll.Address.Name) is null);
-        var caller = _call is var (sender, at) && context.Time.GetElapsedTime(at) < CallLifetime ? sender : null;
+        var caller = _call is var (sender, at) && time.GetElapsedTime(at) < CallLifetime ? sender : null;
         var own = router.Map?.AsStoredBy(context.ClusterId);
         var report = SetupReport.Create(router.Options, context.Replica.Status.ClusterId, own, members, caller);
         if (report.NewMap is { } map && IsLeader && !await TryAssignAsync(map))
@@ -228,7 +229,7 @@ internal sealed partial class ShardMonitor(
     private async Task<bool> TryAssignAsync(SlotMap map)
     {
         var isEmpty = true;
-        var command = new PendingCommand(key: [], context.Time.GetTimestamp())
+        var command = new PendingCommand(key: [], time.GetTimestamp())
         {
             Execute = txn => isEmpty = txn.Source.Format < FormatVersions.ShardIdentity || txn.TryAssignSlots(map),
             RequiresCommit = true,

@@ -47,7 +47,7 @@ internal sealed class HandoverDisasters(int maxDisasters, HandoverBug bug)
             yield return ("add B", state with { A = state.A with { Other = 0 }, B = added });
         }
 
-        foreach (var id in new[] { 0, 1 }.Where(id => state[id].Status != Status.Absent))
+        foreach (var id in Enumerable.Range(0, 2).Where(id => state[id].Status != Status.Absent))
         {
             if (state[id].Status == Status.Serving)
             {

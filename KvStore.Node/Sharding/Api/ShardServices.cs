@@ -67,6 +67,7 @@ internal static class ShardServices
             provider.GetRequiredService<SlotMover>().Members,
             provider.GetRequiredService<MoveContext>(),
             provider.GetRequiredService<ShardClient>().GetShardAsync,
+            provider.GetRequiredService<TimeProvider>(),
             provider.GetRequiredService<ILogger<ShardMonitor>>()));
         services.AddHostedService(provider => provider.GetRequiredService<ShardMonitor>());
         services.AddSingleton<MessageForwarder>();

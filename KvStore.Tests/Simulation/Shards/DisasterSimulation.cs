@@ -151,7 +151,7 @@ internal sealed class DisasterSimulation
         router = new ShardRouter(shard.Options, replica.Store, context.Loop, context.Throttle, tasks);
         var mover = new SlotMover(context);
         var contacts = _contacts[context] = [];
-        return new(context, mover, tasks, router, new(router, mover.Members, context, PollAsync, machine));
+        return new(context, mover, tasks, router, new(router, mover.Members, context, PollAsync, tasks, machine));
 
         Task<ShardResponse> Send(ShardRequest request, CancellationToken cancellationToken) =>
             router!.FindAddress(request.Receiver) is null

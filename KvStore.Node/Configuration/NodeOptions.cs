@@ -37,7 +37,7 @@ internal sealed record NodeOptions : ReplicaOptions
     public AuthenticationHeaderValue? AdminCredentials { get; init; }
 
     /// <summary>Decides where this node may send credentials: its own, or those of a forwarded request.</summary>
-    public PlainTextGuard Guard => new([PeerUrl, .. JoinUrls, .. Addresses.Select(node => node.Address)]);
+    public PlainTextGuard Guard => new([PeerUrl, .. Addresses.Select(node => node.Address)]);
 
     /// <summary><c>PUBLIC_URL</c>: the URL at which clients reach this node; null for its listening address.</summary>
     public Uri? PublicUrl { get; init; }

@@ -112,7 +112,7 @@ internal sealed class MessageForwarder(ShardRouter router, ShardClient client) :
 
             try
             {
-                await client.PublishAsync(address!.PeerUrl, map.Id, map.Self, body, stoppingToken);
+                await client.PublishAsync(address!.PeerUrl, map.Id, map.Self, map.ClusterId, body, stoppingToken);
             }
             catch (NodeException)
             {

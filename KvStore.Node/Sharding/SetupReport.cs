@@ -22,7 +22,7 @@ internal sealed record SetupReport(string? Problem, IReadOnlyDictionary<string, 
     public bool PrecedesMap { get; private init; }
 
     /// <summary>Whether this shard has been replaced, or may have been.</summary>
-    public bool IsDisputed { get; private init; }
+    public bool IsDisputed { get; init; }
 
     /// <summary>Checks the answers.</summary>
     /// <param name="clusterId">The ID of this shard's replication group.</param>
@@ -54,7 +54,7 @@ internal sealed record SetupReport(string? Problem, IReadOnlyDictionary<string, 
         {
             return new SetupReport(
                 $"{options.Name} has the data of another cluster than the other shards. Correct SHARDS or DATA_DIR. "
-                + "If the others have lost their data, keep this shard's, and restore them.",
+                + "If the others have lost their data, keep this shard's, and restore theirs with --cluster.",
                 faults);
         }
 
@@ -84,12 +84,13 @@ internal sealed record SetupReport(string? Problem, IReadOnlyDictionary<string, 
         if (polls.FirstOrDefault(poll => poll.Relation == ShardRelation.Diverged) is { } diverged)
         {
             return $"{map.Self} and {diverged.Address.Name} come from different restores. Stop the one that is "
-                + "outdated, keep its directories, and start the current one in its place.";
+                + "outdated, keep its directories, and start the current one in its place, or else empty nodes.";
         }
 
         return caller is { IsConfirmed: true } && caller.Id != map.Id
             ? $"{caller.Self} of another cluster expects its {map.Self} here. If these nodes have lost their data, "
-                + $"move their directories away, and restore them. Otherwise stop {caller.Self}, or correct its SHARDS."
+                + "move their directories away, and restore the old --cluster from kvstore backup list. Otherwise "
+                + $"stop {caller.Self}, or correct its SHARDS."
             : null;
     }
 
@@ -157,7 +158,8 @@ internal sealed record SetupReport(string? Problem, IReadOnlyDictionary<string, 
         if (options is { Shards.Count: 1, HasExplicitSlots: false } && polls[0].Info is { Keys: 0, IsConverted: false })
         {
             return $"{options.Name} is empty, and SHARDS names no other shard. If it has lost its data, list all "
-                + "shards in SHARDS. To start a new cluster with one shard, add the slots 0-16383 to its entry.";
+                + "shards in SHARDS. To start a new cluster with one shard, add the slots 0-16383 to its entry, "
+                + "and delete them again once it serves.";
         }
 
         var other = polls.FirstOrDefault(poll => !poll.Info!.Slots.SequenceEqual(Describe(options.InitialSlots)));

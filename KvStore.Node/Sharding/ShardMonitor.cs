@@ -33,6 +33,7 @@ internal sealed partial class ShardMonitor(
         [.. router.Options.Shards.Select(shard => new ShardPoll(shard, Info: null, "It has not been asked yet."))];
 
     private volatile Call? _call;
+    private bool _mayBeRolledBack = true;
     private HashSet<string> _logged = [];
 
     /// <summary>The last poll of each shard, in the order of their addresses. Thread-safe.</summary>
@@ -55,6 +56,7 @@ internal sealed partial class ShardMonitor(
             router.OnAnnounced(sender);
         }
         else if (!sender.IsCopy
+            && sender.MemberNames.Contains(sender.Self)
             && sender.MemberNames.Contains(context.Shard)
             && router.FindAddress(sender.Self) is null)
         {
@@ -91,6 +93,7 @@ internal sealed partial class ShardMonitor(
 
     private TimeSpan GetPollInterval() => context.Replica.Status switch
     {
+        _ when _mayBeRolledBack => StartupPollInterval,
         { IsLeader: true } when router.Map is null || _polls.Any(IsJoining) => StartupPollInterval,
         { IsLeader: false, HasLeader: true } when router.Problem is null => FollowerPollInterval,
         _ => PollInterval,
@@ -117,6 +120,11 @@ internal sealed partial class ShardMonitor(
                     + "Aspire, without WithShards), and run kvstore shard convert to make it the first shard. "
                     + "All others must start empty.",
             };
+        }
+
+        if (FindRollback() is { } rollback)
+        {
+            report = report with { Problem = report.Problem ?? rollback, IsDisputed = true };
         }
 
         router.Setup = report;
@@ -210,19 +218,28 @@ internal sealed partial class ShardMonitor(
         }
     }
 
-    // A member knows this shard as it was before the poll. Only a leader knows afterwards which slots it has given up.
+    // A member knows this shard as it was before the poll. It need not know what has changed since.
     private ShardRelation FindRelation(SlotMap? earlier, ShardPoll poll)
     {
         var name = poll.Address.Name;
-        if (poll.Map?.Self != name || name == context.Shard || earlier?.MemberNames.Contains(name) != true)
-        {
-            return ShardRelation.Unknown;
-        }
+        return poll.Map?.Self == name && name != context.Shard && earlier?.MemberNames.Contains(name) == true
+            ? earlier.GetRelation(poll.Map)
+            : ShardRelation.Unknown;
+    }
 
-        var relation = earlier.GetRelation(poll.Map);
-        return relation == ShardRelation.Current && IsLeader && context.LatestMap?.IsOutdatedBy(poll.Map) == true
-            ? ShardRelation.Diverged
-            : relation;
+    // A running follower can merely be behind its leader, but one that starts may have old data like all of its peers.
+    private string? FindRollback()
+    {
+        var owner = IsLeader || _mayBeRolledBack
+            ? Array.Find(_polls, poll =>
+                poll.Relation == ShardRelation.Current && context.LatestMap?.IsOutdatedBy(poll.Map!) == true)
+            : null;
+        _mayBeRolledBack = owner is not null;
+        return owner is null
+            ? null
+            : $"This data of {context.Shard} is from before it gave slots to {owner.Address.Name}. If that lasts, and "
+                + "no newer data exists, stop its nodes, and restore it with kvstore snapshot save --data and kvstore "
+                + "snapshot restore.";
     }
 
     // Returns false if the store has keys. If nothing is written otherwise, the next check tries again.

@@ -60,7 +60,7 @@ internal sealed class ShardRouter(
     {
         null => ShardMembership.Joining,
         var map when !IsConfirmed(map) => ShardMembership.Joining,
-        var map when map.IsReplaced || IsRemoved(map) => ShardMembership.Former,
+        var map when map.IsReplaced || _setup.IsDisputed || IsRemoved(map) => ShardMembership.Former,
         _ => ShardMembership.Member,
     };
 

@@ -142,8 +142,7 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
 
             await ReplaceAsync(ThisBuild, Cluster.Nodes);
             await writer.WaitForWriteAsync();
-            await Eventually.IsTrueAsync("the latest format", () => Task.FromResult(
-                FormatVersions.Latest == FormatVersions.OldestPeer || HasFormat(FormatVersions.Latest)));
+            await Eventually.IsTrueAsync("the latest format", () => Task.FromResult(HasFormat(FormatVersions.Latest)));
             await RunAsync(Create, "new-");
             await RunAsync(Modify, "late-", "new-");
             await RunAsync(Verify, "old-", "old-leader-", "late-", "new-leader-", "new-");

@@ -20,7 +20,7 @@ internal sealed class HandoverDisasters(int maxDisasters, HandoverBug bug)
         var owners = Array.FindAll(current, shard => shard is { Owns: true, Status: Status.Serving });
 
         // Until its successor is known, an old shard that runs can still take part in a move.
-        var isWithOldShard = state.C is { Status: not Status.Down, HasCopy: true };
+        var isWithOldShard = state.C is { Status: Status.Serving, HasCopy: true };
         return state.Violation ?? (owners.Length > 1 ? "Two owners"
             : state.IsBAbandoned && owners is [{ Name: 1 }] ? "Keys revert"
             : state.HadCopy && !current.Any(shard => shard.HasCopy) && !isWithOldShard ? "The only copy is deleted"
@@ -187,8 +187,9 @@ internal sealed class HandoverDisasters(int maxDisasters, HandoverBug bug)
         var stops = other.Generation == old.Generation
             ? other.Other != old.Incarnation && bug != HandoverBug.IgnoresIncarnation
             : bug != HandoverBug.IgnoresGeneration;
+        var hasCopy = state.HadCopy && (state.A.HasCopy || state.B.HasCopy);
         yield return stops
-            ? ("contact", state with { C = old with { Status = Status.Replaced } })
+            ? ("contact", state with { C = old with { Status = Status.Replaced }, HadCopy = hasCopy })
             : ("contact", state with { Violation = old.Owns ? "A replaced shard serves" : null });
     }
 }

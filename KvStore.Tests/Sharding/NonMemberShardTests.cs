@@ -76,6 +76,19 @@ public sealed class NonMemberShardTests : SlotMoveTestBase
         Assert.Equal("$7 private", await current.ExecuteAsync("GET a"));
     }
 
+    [Theory]
+    [InlineData("PSUBSCRIBE *")]
+    [InlineData("CLIENT TRACKING ON BCAST")]
+    public async Task What_a_client_has_set_up_before_joining_ends_if_its_user_is_restricted(string command)
+    {
+        await RunAsync(Source, "ACL SETUSER default -psubscribe -client");
+        using var client = await ConnectAsync("HELLO 3", command);
+
+        await JoinAsync();
+
+        await Eventually.IsTrueAsync("its end", async () => await client.ExecuteAsync("PING") == RedisClient.Closed);
+    }
+
     [Fact]
     public async Task A_removed_shard_relays_no_messages_and_brings_no_login_back()
     {

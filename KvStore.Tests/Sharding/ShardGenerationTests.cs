@@ -1,3 +1,5 @@
+using System.Net;
+using KvStore.Client;
 using KvStore.Tests.Cli;
 
 namespace KvStore.Tests.Sharding;
@@ -19,7 +21,6 @@ public sealed class ShardGenerationTests : ShardDisasterTestBase
         await Second.WaitForAsync("GET a", "$3 new");
     }
 
-    // That is how the chart restores.
     [Fact]
     public async Task The_abandoned_shard_gets_no_slots_if_it_is_restored_by_itself_with_the_others()
     {
@@ -38,6 +39,7 @@ public sealed class ShardGenerationTests : ShardDisasterTestBase
     public async Task The_abandoned_shard_stops_for_good_when_it_returns_and_can_be_added_again_empty()
     {
         var third = await AbandonThirdAsync();
+        third.HasLongPolls = true;
 
         await third.RestartAsync(First, Second, third);
 
@@ -93,6 +95,8 @@ public sealed class ShardGenerationTests : ShardDisasterTestBase
         await Second.RestartAsync(First, Second);
 
         await Second.WaitForProblemAsync("come from different restores");
+        using var anonymous = new HttpClient(NodeClient.CreateHandler(null)) { BaseAddress = new(Second.Url) };
+        (await anonymous.FetchAsync("/state")).AssertProblem(HttpStatusCode.ServiceUnavailable);
         await SwapDataAsync(Second, current);
         await Second.RestartAsync(First, Second);
         await Second.WaitForAsync("GET a", "$3 new");
@@ -115,6 +119,41 @@ public sealed class ShardGenerationTests : ShardDisasterTestBase
 
         Assert.Equal("$3 old", await copy.Primary.ExecuteAsync("GET a"));
         Assert.Equal("$3 new", await Second.Primary.ExecuteAsync("GET a"));
+    }
+
+    [Fact]
+    public async Task A_shard_from_the_backups_of_an_abandoned_restore_waits_until_it_is_restored_from_the_right_ones()
+    {
+        await BackUpAsync();
+        var again = await RestoreAsync();
+        await StartRestoredAsync(await RestoreAsync(), First, Second);
+        await Second.WaitForAsync("SET a abandoned", "+OK");
+        await BackUpAsync();
+        var abandoned = await RestoreAsync("shard2");
+        await StartRestoredAsync(again, First, Second);
+        await Second.WaitForAsync("SET a new", "+OK");
+        await BackUpAsync();
+        var id = (await Second.GetMapAsync()).ClusterId;
+
+        await SwapDataAsync(Second, abandoned);
+        await Second.RestartAsync(First, Second);
+
+        await Second.WaitForProblemAsync("The data of shard2 and that of another shard come from different restores");
+        await SwapDataAsync(Second, await RestoreAsync("shard2", "--cluster", id));
+        await Second.RestartAsync(First, Second);
+        await Second.WaitForAsync("GET a", "$3 new");
+    }
+
+    [Fact]
+    public async Task Restored_shards_wait_for_a_listed_shard_until_it_is_deleted_from_the_list()
+    {
+        await BackUpAsync();
+
+        await StartRestoredAsync(await RestoreAsync(), First, Second, Create("shard3"));
+
+        await First.WaitForProblemAsync("shard3 is in SHARDS, but was no member");
+        await Task.WhenAll(First.RestartAsync(First, Second), Second.RestartAsync(First, Second));
+        await Second.WaitForAsync("GET a", "$3 old");
     }
 
     private async Task<TestShard> AbandonThirdAsync()

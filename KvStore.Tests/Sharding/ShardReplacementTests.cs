@@ -1,3 +1,9 @@
+using System.Net;
+using KvStore.Node.Sharding;
+using KvStore.Storage;
+using KvStore.Tests.Cli;
+using Microsoft.Extensions.DependencyInjection;
+
 namespace KvStore.Tests.Sharding;
 
 /// <summary>One shard is lost. The tests follow the advice in the errors, and docs/how-to/recover-a-shard.md.</summary>
@@ -8,11 +14,16 @@ public sealed class ShardReplacementTests : ShardDisasterTestBase
     public async Task A_shard_that_was_restored_elsewhere_serves_nothing_when_it_returns_and_is_not_backed_up()
     {
         var successor = await RestoreSecondElsewhereAsync();
+        Second.HasLongPolls = true;
 
         await Second.RestartAsync(First, Second);
 
         Assert.StartsWith("-CLUSTERDOWN", await Second.Primary.ExecuteAsync("SET d stale NX"));
         await Eventually.IsTrueAsync("the end to be stored", async () => (await Second.GetMapAsync()).IsReplaced);
+        var old = await Second.GetMapAsync();
+        var late = $"/admin/shard/messages?map_id={old.Id}&sender=shard2&cluster_id={old.ClusterId}";
+        (await First.Nodes.PostAdminAsync(late)).AssertProblem(HttpStatusCode.Conflict);
+        Second.HasLongPolls = false;
         await First.Nodes.StopAllAsync();
         await Second.RestartAsync(First, Second);
         Assert.Contains("has been replaced", await Second.Primary.ExecuteAsync("SET d stale NX"));
@@ -54,7 +65,11 @@ public sealed class ShardReplacementTests : ShardDisasterTestBase
         await copy.StartAsync(First, copy);
 
         await copy.WaitForProblemAsync("shard1 has yet to find");
+        await First.RestartAsync(First, Second);
+        await SetAsync(First, "c", "new");
         await SetAsync(Second, "a", "new");
+        Assert.Equal(0, (await First.GetMapAsync()).FindMember("shard2")!.Incarnation);
+        Assert.Null((await copy.GetMapAsync()).OwnIncarnation);
     }
 
     [Theory]
@@ -96,10 +111,15 @@ public sealed class ShardReplacementTests : ShardDisasterTestBase
         Assert.Equal($"-MOVED 15495 {Second.RedisAddress}", await First.Primary.ExecuteAsync("GET a"));
     }
 
-    [Fact]
-    public async Task Wiped_shards_that_have_started_a_cluster_stop_when_a_shard_of_the_old_one_finds_them()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Wiped_shards_that_have_started_a_cluster_stop_when_an_old_shard_finds_them(bool areRestored)
     {
         var third = await AddThirdAsync();
+        await SetAsync(Second, "d", "old");
+        await BackUpAsync();
+        var maps = await Task.WhenAll(First.GetMapAsync(), Second.GetMapAsync());
         await third.Nodes.StopAllAsync();
         await Task.WhenAll(SwapDataAsync(First, data: null), SwapDataAsync(Second, data: null));
         await Task.WhenAll(First.RestartAsync(First, Second), Second.RestartAsync(First, Second));
@@ -108,8 +128,57 @@ public sealed class ShardReplacementTests : ShardDisasterTestBase
         await third.RestartAsync(First, Second, third);
 
         await Second.WaitForProblemAsync("shard3 of another cluster expects");
-        await third.Nodes.StopAllAsync();
-        await Second.WaitForAsync("GET a", "$-1");
+        await third.WaitForProblemAsync("has the data of another cluster");
+        if (!areRestored)
+        {
+            await third.Nodes.StopAllAsync();
+            await Second.WaitForAsync("GET a", "$-1");
+            return;
+        }
+
+        await SwapDataAsync(First, await RestoreAsync("shard1", "--cluster", maps[0].ClusterId));
+        await SwapDataAsync(Second, await RestoreAsync("shard2", "--cluster", maps[1].ClusterId));
+        await Task.WhenAll(First.RestartAsync(First, Second, third), Second.RestartAsync(First, Second, third));
+        await Second.WaitForAsync("GET d", "$3 old");
+        await third.WaitForAsync("GET a", "$3 old");
+    }
+
+    [Fact]
+    public async Task A_shard_whose_volumes_are_rolled_back_to_before_a_move_serves_only_after_a_restore()
+    {
+        await SetAsync(Second, "d", "old");
+        var volume = await SwapDataAsync(Second, data: null);
+        Microsoft.VisualBasic.FileIO.FileSystem.CopyDirectory(volume, Second.DataDirectory);
+        await Second.RestartAsync(First, Second);
+        (await Second.Nodes.PostAdminAsync("/admin/shard/moves?target=shard1&slots=15495")).AssertOk();
+        await First.WaitForAsync("SET a new", "+OK");
+        await SwapDataAsync(Second, volume);
+        Second.HasLongPolls = true;
+
+        await Second.RestartAsync(First, Second);
+
+        Assert.Contains("kvstore snapshot save", await Second.Primary.ExecuteAsync("SET a stale"));
+        var file = CreatePath();
+        (await KvStoreCli.RunAsync("snapshot", "save", "--data", await SwapDataAsync(Second, null), file))
+            .AssertSuccess();
+        (await KvStoreCli.RunAsync("snapshot", "restore", file, "--data", Second.DataDirectory)).AssertSuccess();
+        await Second.RestartAsync(First, Second);
+        await Second.WaitForAsync("GET d", "$3 old");
+        Assert.Equal("$3 new", await First.Primary.ExecuteAsync("GET a"));
+    }
+
+    [Fact]
+    public async Task An_empty_shard_does_not_act_on_a_consent_from_long_ago()
+    {
+        await SwapDataAsync(Second, data: null);
+        await Second.RestartAsync(First, Second);
+        await Second.WaitForProblemAsync("has started without its data");
+
+        await Second.Nodes.Leader.Services.GetRequiredService<MoveContext>()
+            .UpdateAsync(map => map with { AcceptedLoss = SlotSet.Parse("8192-16383"), AcceptedAtMs = 1 });
+
+        await Eventually.IsTrueAsync("its end", async () => (await Second.GetMapAsync()).AcceptedLoss is null);
+        Assert.Null((await Second.GetMapAsync()).OwnIncarnation);
     }
 
     [Fact]
@@ -152,6 +221,7 @@ public sealed class ShardReplacementTests : ShardDisasterTestBase
         (await First.RunToolAsync(
             $"backup restore-keys --url {BackupUrl}/shard2 --cluster {id} --index {index} --match *")).AssertSuccess();
         Assert.Equal("$3 old", await First.Primary.ExecuteAsync("GET a"));
+        Second.HasLongPolls = true;
         await Second.StartAsync(First, Second);
         Assert.StartsWith("-CLUSTERDOWN", await Second.Primary.ExecuteAsync("GET a"));
         await BackUpAsync();

@@ -62,6 +62,25 @@ public sealed class ShardSetupTests
 
         await first.WaitForAsync("GET b", "shard1 and shard2 divide the slots differently");
         await second.WaitForAsync("GET b", "shard2 and shard1 divide the slots differently");
+        await second.RestartAsync(first, second);
+        await second.WaitForAsync("SET a 1", "+OK");
+    }
+
+    [Fact]
+    public async Task A_shard_that_is_alone_and_empty_needs_explicit_slots_only_for_its_first_start()
+    {
+        await using TestShard shard = new("shard1");
+        await shard.StartAsync();
+        await shard.RestartAsync(shard);
+        await shard.WaitForProblemAsync("add the slots 0-16383 to its entry");
+
+        await shard.Nodes.StopAllAsync();
+        shard.Nodes.Settings["SHARDS"] += " 0-16383";
+        await shard.Nodes.InitializeAsync();
+
+        await shard.WaitForAsync("SET a 1", "+OK");
+        await shard.RestartAsync(shard);
+        await shard.WaitForAsync("GET a", "$1 1");
     }
 
     [Fact]
@@ -117,6 +136,32 @@ public sealed class ShardSetupTests
         await other.WaitForAsync("GET a", "-CLUSTERDOWN shard3 has the data of another cluster");
         Assert.StartsWith("*2 ", await first.Primary.ExecuteAsync("CLUSTER SLOTS"));
         Assert.Equal("+OK", await first.Primary.ExecuteAsync("SET b 1"));
+        await Task.WhenAll(first.RestartAsync(first, second, third), other.RestartAsync(other));
+        await first.WaitForAsync("GET a", $"-MOVED 15495 {third.RedisAddress}");
+        await other.WaitForAsync("SET a 1", "+OK");
+    }
+
+    [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
+    public async Task A_shard_with_wrong_addresses_serves_its_keys_again_once_they_are_corrected()
+    {
+        await using TestShard first = new("shard1"), second = new("shard2");
+        await using TestShard twin = new("shard1"), plain = new("shard2");
+        await Task.WhenAll(TestShard.StartAllAsync(first, second), plain.StartAsync());
+        await first.Primary.ExecuteAsync("SET b 1");
+        await twin.StartAsync(twin, second);
+
+        await first.RestartAsync(twin, second);
+        await first.WaitForAsync("GET b", "leads to other nodes with that name");
+        await first.RestartAsync(first, plain);
+        await first.WaitForAsync("GET a", "leads to a cluster without shards");
+        plain.PeerUrl = twin.Url;
+        await first.RestartAsync(first, plain);
+        await first.WaitForAsync("GET a", "leads to shard1. Correct SHARDS");
+        await first.RestartAsync(first, second);
+
+        await first.WaitForAsync("GET b", "$1 1");
+        await first.WaitForAsync("GET a", $"-MOVED 15495 {second.RedisAddress}");
     }
 
     [Fact]
@@ -137,6 +182,8 @@ public sealed class ShardSetupTests
 
         var error = await Assert.ThrowsAsync<SettingsException>(() => first.RestartAsync());
         Assert.StartsWith("The data is that of shard1, but SHARD is ''.", Assert.Single(error.Errors));
+        await first.RestartAsync(first, second);
+        await first.WaitForAsync("GET b", "$1 1");
     }
 
     [Fact]
@@ -161,6 +208,9 @@ public sealed class ShardSetupTests
         await first.StartAsync(first, second);
 
         await first.WaitForAsync("GET b", "is a follower. Put the URL of the shard's primary endpoint in SHARDS.");
+        second.PeerUrl = null;
+        await first.RestartAsync(first, second);
+        await first.WaitForAsync("SET b 1", "+OK");
     }
 
     [Fact]

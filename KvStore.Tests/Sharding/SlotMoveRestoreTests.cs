@@ -84,7 +84,9 @@ public sealed class SlotMoveRestoreTests : SlotMoveTestBase, IDisposable
         await using var restored = new TestShard("shard1");
         await CopyAsync(Source, restored);
         (await AddAsync()).AssertSuccess();
-        await Task.WhenAll(restored.StartAsync(restored, Target), Target.RestartAsync(restored, Target));
+        await Task.WhenAll(restored.StartAsync(restored), Target.RestartAsync(restored, Target));
+        await restored.WaitForProblemAsync("SHARDS names no other shard");
+        await restored.RestartAsync(restored, Target);
         await restored.WaitForProblemAsync("shard2 was added after the restored point");
 
         (await restored.RunToolAsync("shard recover shard1 --accept-data-loss")).AssertSuccess();

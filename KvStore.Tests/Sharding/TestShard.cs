@@ -16,7 +16,10 @@ public sealed class TestShard(string name, int size = 1, Action<IServiceCollecti
 
     public string Name => name;
 
-    public TestCluster Nodes { get; } = new() { Size = size, Secret = Secret, ConfigureLeaderServices = configure };
+    public TestCluster Nodes => field ??= new() { Size = size, Secret = Secret, ConfigureLeaderServices = Configure };
+
+    /// <summary>Whether, from its next start, the leader waits for the other shards even on a busy machine.</summary>
+    public bool HasLongPolls { get; set; }
 
     public TestProxy Primary { get; private set; } = null!;
 
@@ -102,6 +105,19 @@ public sealed class TestShard(string name, int size = 1, Action<IServiceCollecti
         catch (NodeException e) when (e.IsTransient)
         {
             return null;
+        }
+    }
+
+    private void Configure(IServiceCollection services)
+    {
+        configure?.Invoke(services);
+        if (HasLongPolls)
+        {
+            services.AddSingleton(provider => new NodeClient(provider.GetRequiredService<HttpMessageInvoker>())
+            {
+                Credentials = new("Bearer", Secret),
+                StatusTimeout = Eventually.Deadline,
+            });
         }
     }
 

@@ -40,12 +40,19 @@ public sealed class ShardClient(NodeClient nodes)
     /// <param name="leader">The shard's leader or primary endpoint.</param>
     /// <param name="mapId">The sender's <see cref="ShardInfo.MapId"/>. A shard with another one refuses.</param>
     /// <param name="sender">The sender's name. A shard that knows of its removal refuses.</param>
+    /// <param name="clusterId">The ID of its replication group. A shard that knows its successor refuses.</param>
     /// <param name="messages">Each channel and its message, both after a 32-bit big-endian length.</param>
     /// <param name="cancellationToken">Cancels the request.</param>
     public Task PublishAsync(
-        Uri leader, string mapId, string sender, ReadOnlyMemory<byte> messages, CancellationToken cancellationToken)
+        Uri leader,
+        string mapId,
+        string sender,
+        string clusterId,
+        ReadOnlyMemory<byte> messages,
+        CancellationToken cancellationToken)
     {
-        var query = $"map_id={Uri.EscapeDataString(mapId)}&sender={Uri.EscapeDataString(sender)}";
+        var query = $"map_id={Uri.EscapeDataString(mapId)}&sender={Uri.EscapeDataString(sender)}"
+            + $"&cluster_id={Uri.EscapeDataString(clusterId)}";
         var request = nodes.Post(leader, $"/admin/shard/messages?{query}");
         request.Content = new ReadOnlyMemoryContent(messages);
         return SendAsync(request, cancellationToken);

@@ -34,7 +34,7 @@ internal static class ClusterEndpoints
             return ApiProblem.NotFound;
         }
 
-        _ = Caller.Authenticate(context);
+        _ = Caller.Authenticate(context, isRouted: true);
         return Results.NoContent();
     }
 

@@ -45,6 +45,9 @@ internal sealed class AclSession(RedisConnection connection)
     /// <summary>The shard's membership when the current request began. <see cref="User"/> is no older.</summary>
     public ShardMembership Membership { get; private set; }
 
+    /// <summary>Whether the client has asked for messages or invalidations before its shard had the users.</summary>
+    public bool HasUncheckedSubscription { get; set; }
+
     private string CatchingUpError => $"LOADING {_users.CatchingUpMessage}";
 
     /// <summary>
@@ -216,8 +219,8 @@ internal sealed class AclSession(RedisConnection connection)
         }
 
         return !current.IsRestricted
-            || connection.Subscriber is not { } subscriber
-            || subscriber.AllSubscriptionsSatisfy(current.CanSubscribe);
+            || (!HasUncheckedSubscription
+                && connection.Subscriber?.AllSubscriptionsSatisfy(current.CanSubscribe) != false);
     }
 
     /// <inheritdoc cref="IRedisCaller.CheckPermission"/>

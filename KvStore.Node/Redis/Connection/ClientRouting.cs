@@ -84,10 +84,17 @@ internal sealed class ClientRouting(RedisConnection connection, ShardRouter rout
         }
     }
 
-    private string? FindNonMemberRefusal(Command command, Arguments request) =>
-        connection.Session is { Membership: not ShardMembership.Member and var membership, IsOperator: false }
-            ? NonMemberRequests.FindRefusal(router, membership, command, request)
-            : null;
+    private string? FindNonMemberRefusal(Command command, Arguments request)
+    {
+        if (connection.Session is not { Membership: not ShardMembership.Member, IsOperator: false } session)
+        {
+            return null;
+        }
+
+        session.HasUncheckedSubscription |=
+            command.Name is "subscribe" or "psubscribe" || command.FindSubcommand(request)?.Name == "tracking";
+        return NonMemberRequests.FindRefusal(router, session.Membership, command, request);
+    }
 
     // The client has run that transaction again on the new owner, and never ends its watch here.
     private void ForgetAbortedWatch(Command command, Arguments request)

@@ -113,17 +113,24 @@ internal static class ShardEndpoints
         return JsonResponse.Create(new ShardsInfo(router.Options.Name, [.. shards], slot, owner));
     }
 
+    // A sender that was removed or replaced while it was down does not know that yet. One of commit d99d124e gives no
+    // name, and is no member once any shard has a successor.
+    private static bool IsCurrent(SlotMap map, string? sender, string? clusterId) => sender is null
+        ? map.Members.All(member => member.Incarnation == 0 || member.IsRemoved)
+        : map.FindMember(sender) is { IsRemoved: false } known
+            && (known.Incarnation == 0 || known.ClusterId == clusterId);
+
     private static async Task<IResult> PublishAsync(
         HttpContext context,
         [FromQuery(Name = "map_id")] string? mapId,
         string? sender,
+        [FromQuery(Name = "cluster_id")] string? clusterId,
         ShardRouter router,
         PubSubBroker broker)
     {
-        // A sender that was removed while it was down does not know that yet. One of commit d99d124e gives no name.
         if (router is not { Membership: ShardMembership.Member, Map: { } map }
             || mapId != map.Id
-            || (sender is not null && map.FindMember(sender) is { IsRemoved: true }))
+            || !IsCurrent(map, sender, clusterId))
         {
             return new ApiProblem(StatusCodes.Status409Conflict, "The two shards are not members of one cluster.");
         }

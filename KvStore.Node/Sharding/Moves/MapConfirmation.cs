@@ -9,6 +9,9 @@ namespace KvStore.Node.Sharding;
 /// </remarks>
 internal sealed class MapConfirmation(MoveContext context)
 {
+    // An empty directory that is started again months later must not replace a shard because of an old command.
+    private const long ConsentLifetimeMs = 120_000;
+
     /// <summary>Takes the next step.</summary>
     /// <param name="map">The committed map, which has an interrupted move or none.</param>
     /// <exception cref="MoveException">The shard has to wait for another, or for the operator.</exception>
@@ -19,6 +22,12 @@ internal sealed class MapConfirmation(MoveContext context)
             // It was removed when all slots had other owners, which no longer ask for its claims.
             var deletion = map.Move is { } move ? move with { Phase = MovePhase.Deleting } : null;
             await CommitAsync(map, map with { Move = deletion, AcceptedLoss = null });
+            return;
+        }
+
+        if (map.AcceptedLoss is not null && context.Replica.NowMs > map.AcceptedAtMs + ConsentLifetimeMs)
+        {
+            await CommitAsync(map, map with { AcceptedLoss = null });
             return;
         }
 
@@ -42,7 +51,7 @@ internal sealed class MapConfirmation(MoveContext context)
             var settings = map is { OwnIncarnation: null, IsCopy: false }
                 ? await ReadSettingsAsync(map, survey, cancellationToken)
                 : null;
-            await CommitAsync(map, announced, settings is null ? null : txn => txn.ImportUsers(settings));
+            await CommitAsync(map, announced, settings);
         }
         else if (survey.Others.Exists(other => other.AcceptedLoss?.Overlaps(map.AcceptedLoss) == true))
         {
@@ -78,11 +87,11 @@ internal sealed class MapConfirmation(MoveContext context)
         var lost = survey.Cluster.Members.FirstOrDefault(member => member.IsLost && map.HasSlots(member.Name));
         var name = survey.Others.Append(map).FirstOrDefault(other => other.IsCopy)?.Self
             ?? survey.Others.Prepend(map).FirstOrDefault(other => !other.IsConfirmed)?.Self
-            ?? lost?.Name;
+            ?? (lost is null ? map.Self : $"{lost.Name} --remove");
         return claims.Unclaimed.Count == 0
             ? null
             : $"No shard has the keys of the slots {claims.Unclaimed}. Restore a point that has them. If there is "
-                + $"none, run kvstore shard recover {name ?? map.Self}.";
+                + $"none, run kvstore shard recover {name}.";
     }
 
     private static string? FindDisagreement(SlotMap map, ShardSurvey survey)
@@ -126,7 +135,7 @@ internal sealed class MapConfirmation(MoveContext context)
         // A shard that is added during an upgrade replaces none, and so can do without a new number.
         var member = merged.FindMember(map.Self)!;
         var isAdded = map is { IsCopy: true, AcceptedLoss: null } && member is { Incarnation: 0, ClusterId: "" };
-        if (isAdded && member.Version > 1 && survey.HasOlderRelease)
+        if (isAdded && member.Version > 1 && survey.HasOlderFormat)
         {
             return merged.WithMembers(member with { ClusterId = map.ClusterId });
         }
@@ -156,8 +165,10 @@ internal sealed class MapConfirmation(MoveContext context)
             };
         }
 
-        var settings = map.IsCopy ? await ReadSettingsAsync(map, survey, cancellationToken) : null;
-        await CommitAsync(map, settled, settings is null ? null : txn => txn.ImportSettings(settings));
+        // The users can have changed again since a restored shard has made itself known.
+        var isJoining = map.IsCopy || (!map.IsConfirmed && settled.HasGenerationOf(map));
+        var settings = isJoining ? await ReadSettingsAsync(map, survey, cancellationToken) : null;
+        await CommitAsync(map, settled, settings);
         var ranges = settled.GetRanges(map.Self);
         context.Log.SlotsOwned(map.Self, ranges);
         if (map.AcceptedLoss?.Where(settled.Owns) is { Count: > 0 } empty)
@@ -178,10 +189,17 @@ internal sealed class MapConfirmation(MoveContext context)
             : null;
     }
 
-    private Task<SlotMap?> CommitAsync(SlotMap expected, SlotMap next, Action<Transaction>? alsoWrite = null) =>
+    private Task<SlotMap?> CommitAsync(SlotMap expected, SlotMap next, ShardSettings? settings = null) =>
         context.ExecuteAsync((txn, map) =>
         {
             txn.PutSlots(map == expected ? next : throw MoveException.Conflict("The slot map has changed."));
-            alsoWrite?.Invoke(txn);
+            if (settings is not null && expected.IsCopy)
+            {
+                txn.ImportSettings(settings);
+            }
+            else if (settings is not null)
+            {
+                txn.ImportUsers(settings);
+            }
         });
 }

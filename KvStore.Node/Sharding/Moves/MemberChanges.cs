@@ -64,15 +64,18 @@ internal sealed class MemberChanges(MoveContext context)
         _ when name == map.Self => throw MoveException.Conflict($"This is {name} itself. Ask the shards that remain."),
 
         // A restored shard must be able to tell this from a record in its backup, which can be outdated.
-        { IsConfirmed: false, IsCopy: false, AcceptedLoss: null } next => next with { AcceptedLoss = SlotSet.Empty },
+        { IsConfirmed: false, IsCopy: false, AcceptedLoss: null } next => Accept(next, SlotSet.Empty),
         var next => next,
     });
 
     /// <summary>Adds slots to the <see cref="SlotMap.AcceptedLoss"/>.</summary>
-    public Task AcceptLossAsync(SlotSet slots) => context.UpdateAsync(map => map with
+    public Task AcceptLossAsync(SlotSet slots) => context.UpdateAsync(map => Accept(map, slots));
+
+    private SlotMap Accept(SlotMap map, SlotSet slots) => map with
     {
         AcceptedLoss = new SlotSet([.. slots.Ranges, .. map.AcceptedLoss?.Ranges ?? []]),
-    });
+        AcceptedAtMs = context.Replica.NowMs,
+    };
 
     private async Task ChangeAsync(Func<SlotMap, SlotMap> change, CancellationToken cancellationToken)
     {

@@ -36,8 +36,8 @@ internal sealed class ShardSurvey
     /// <summary>A member whose address for this shard does not lead here; null if there is none.</summary>
     public string? Misdirected => Others.Find(map => _foundIds[map.Self] != _own.ClusterId)?.Self;
 
-    /// <summary>Whether a member runs a release that cannot record incarnations.</summary>
-    public bool HasOlderRelease => Others.Exists(map => _foundIds[map.Self] is null);
+    /// <summary>Whether a member still has a format that cannot record incarnations.</summary>
+    public bool HasOlderFormat => Others.Exists(map => _foundIds[map.Self] is null);
 
     /// <summary>Asks the members, and those that their answers name.</summary>
     /// <exception cref="MoveException">The operator must say whether a shard in <c>SHARDS</c> is a member.</exception>
@@ -74,7 +74,8 @@ internal sealed class ShardSurvey
         return diverged is null
             ? null
             : $"The data of {diverged.Self} and that of another shard come from different restores. Keep the "
-                + $"directories of {diverged.Self}, and restore it from backups that were made beside the others.";
+                + $"directories of {diverged.Self}, and restore it with the --cluster that has run beside the others, "
+                + "from kvstore backup list. If that has no backups, start it empty.";
     }
 
     private bool IsSurvivor(SlotMap map) => map is { IsConfirmed: true, IsReplaced: false }
@@ -117,6 +118,13 @@ internal sealed class ShardSurvey
     // Either all shards go back to before such a shard was added, or it is the only one that was not lost.
     private async Task AskLaterShardsAsync(MoveContext context, CancellationToken cancellationToken)
     {
+        if (context.ConfiguredShards.Count == 1 && _own.AcceptedLoss is null)
+        {
+            throw new MoveException(
+                $"{_own.Self} is restored, and SHARDS names no other shard. List all that the cluster has now. If "
+                + $"there are none, run kvstore shard recover {_own.Self}.");
+        }
+
         var names = context.ConfiguredShards.Except(Cluster.MemberNames).Except(_answers.Select(map => map.Self))
             .Where(name => name != _own.Self);
         foreach (var (name, map, error) in await AskAsync(context, names, cancellationToken))

@@ -132,12 +132,13 @@ internal sealed class SlotMover(MoveContext context)
         }
 
         var map = await context.ReadMapAsync();
-        return new ShardResponse
+        var response = new ShardResponse { Map = map?.ToBytes() ?? ByteString.Empty, ClusterId = context.ClusterId };
+        if (context.Replica.Store.State.LogTail.Format >= FormatVersions.ShardIdentity)
         {
-            Map = map?.ToBytes() ?? ByteString.Empty,
-            ClusterId = context.ClusterId,
-            FoundClusterId = context.Peers.GetValueOrDefault(sender.Self) ?? "",
-        };
+            response.FoundClusterId = context.Peers.GetValueOrDefault(sender.Self) ?? "";
+        }
+
+        return response;
     }
 
     private async Task<ShardResponse> ReadSettingsAsync()

@@ -59,7 +59,7 @@ public sealed class PlainTextTests : IAsyncLifetime, IDisposable
     public async Task The_tool_sends_none_to_a_new_shard_and_neither_does_a_shard()
     {
         _cluster.Settings["SHARD"] = "shard1";
-        _cluster.Settings["SHARDS"] = $"shard1=127.0.0.1:1 {TlsUrl}";
+        _cluster.Settings["SHARDS"] = $"shard1=127.0.0.1:1 {TlsUrl} 0-16383";
         await _cluster.InitializeAsync();
         await Eventually.IsTrueAsync(
             "the slots", async () => (await _cluster.Client.PutKeyAsync("a", "1")).Status == HttpStatusCode.OK);

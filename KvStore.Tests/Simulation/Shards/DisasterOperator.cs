@@ -190,7 +190,7 @@ internal sealed class DisasterOperator(
         var backups = _backups.FindAll(backup => backup.Shard.Name == name);
         var backup = backups is [] || world.OneIn(2) ? null : world.OneIn(2) ? backups[^1] : Pick(backups);
         world.Count(backup is null ? "shard replaced empty" : "shard restored");
-        Create(ReadOptions(name, backup is null && _isConverted && name == Names[0] ? [] : ListedNames), backup);
+        Create(ReadOptions(name, _isConverted && name == Names[0] ? [] : ListedNames), backup);
     }
 
     private void RestoreAll()

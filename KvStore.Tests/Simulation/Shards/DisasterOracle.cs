@@ -32,6 +32,17 @@ internal sealed class DisasterOracle(World world, List<SimulatedShard> shards)
             _moves[move.Id] = (_moves[move.Id].Source, shard);
         }
 
+        if (after.Catalog.Slots is { IsReplaced: true })
+        {
+            shard.FencedAt ??= world.Time.Now;
+        }
+
+        if (before.Catalog.Slots is { IsReplaced: true } fenced
+            && (after.Catalog.Slots is { IsReplaced: false } || entry.GetKeyRows().Any()))
+        {
+            world.Oracle.Fail($"Single Owner: the replaced {fenced.Self} writes {entry}.");
+        }
+
         foreach (var slot in shard.RetiredAt is null && entry.IsWrite ? Keys.Keys.ToArray() : [])
         {
             if (FindViolation(shard, slot, entry, before, after) is { } violation)
@@ -109,7 +120,7 @@ internal sealed class DisasterOracle(World world, List<SimulatedShard> shards)
             }
 
             var isOverlooked = !hasData && HasWholeCopy(state, slot) && !HasPartner(other, entry, state);
-            if (isOverlooked && !shards.Exists(old => old.RetiredAt is not null && MayHaveAnswered(old, entry)))
+            if (isOverlooked && !shards.Exists(old => old.RetiredAt >= GetOldestAnswerTime(entry)))
             {
                 return $"Durability: {shard} serves slot {slot} empty, although {other} has its keys.";
             }
@@ -131,10 +142,13 @@ internal sealed class DisasterOracle(World world, List<SimulatedShard> shards)
         && (shard == pair.Source ? pair.Target : shard == pair.Target ? pair.Source : null) is { } partner
         && MayHaveAnswered(partner, entry);
 
-    // A failover can delay the commit of an entry, so what counts is when it was written.
     private bool MayHaveAnswered(SimulatedShard shard, Entry entry)
     {
-        var writtenAt = world.Time.Now - TimeSpan.FromMilliseconds(world.Time.NowMs - entry.TimeMs);
-        return !(shard.RetiredAt < writtenAt - MaxAnswerAge && shard.StoppedAt < writtenAt - MaxAnswerAge);
+        var oldest = GetOldestAnswerTime(entry);
+        return !(shard.RetiredAt < oldest && (shard.StoppedAt < oldest || shard.FencedAt < oldest));
     }
+
+    // A failover can delay the commit of an entry, so what counts is when it was written.
+    private TimeSpan GetOldestAnswerTime(Entry entry) =>
+        world.Time.Now - TimeSpan.FromMilliseconds(world.Time.NowMs - entry.TimeMs) - MaxAnswerAge;
 }

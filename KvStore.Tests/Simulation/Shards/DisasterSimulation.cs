@@ -74,9 +74,24 @@ internal sealed class DisasterSimulation
         WaitUntilSettled();
     }
 
+    private bool HasRecordedSuccessor(SimulatedShard other, SimulatedShard shard) =>
+        shard.RetiredAt is not null
+        && other.StoredMap!.FindMember(shard.Name) is { } member
+        && (member.IsLost || _shards.SkipWhile(earlier => earlier != shard).Skip(1)
+            .Any(later => member.ClusterId != "" && later.World.ClusterId == member.ClusterId));
+
+    // Only a shard from another restore of the same backups has no successor, and so need not stop for good.
+    private string? FindUnfenced() => _shards
+        .Where(shard => shard is { RetiredAt: not null, StoppedAt: null, IsConfirmed: true, FencedAt: null })
+        .Where(shard => _operator.Current.Exists(other => shard.Addresses.GetValueOrDefault(other.Name) == other
+            && shard.StoredMap!.MemberNames.Contains(other.Name)
+            && other.StoredMap!.DescendsFrom(shard.StoredMap)))
+        .Select(shard => $"{shard} has not stopped for good")
+        .FirstOrDefault();
+
     private void WaitUntilSettled()
     {
-        for (var deadline = _world.Time.Now + RecoveryTimeout; FindUnsettled() is { } unsettled;)
+        for (var deadline = _world.Time.Now + RecoveryTimeout; (FindUnsettled() ?? FindUnfenced()) is { } unsettled;)
         {
             if (_world.Time.Now > deadline)
             {
@@ -161,8 +176,8 @@ internal sealed class DisasterSimulation
         async Task<ShardInfo> PollAsync(Uri url, CancellationToken cancellationToken)
         {
             var other = shard.Addresses.GetValueOrDefault(url.Host);
-            var knowsSuccessor = shard.RetiredAt < _settledAt
-                && other is { RetiredAt: null, IsConfirmed: true }
+            var knowsSuccessor = other is { RetiredAt: null, IsConfirmed: true }
+                && (shard.RetiredAt < _settledAt || HasRecordedSuccessor(other, shard))
                 && context.LatestMap is { IsConfirmed: true } map
                 && map.MemberNames.Contains(other.Name);
             var info = await _network.CallAsync(

@@ -23,6 +23,9 @@ internal sealed class SimulatedShard(World world, ShardOptions options)
     /// <summary>When the operator gave it up; null while it is current.</summary>
     public TimeSpan? RetiredAt { get; set; }
 
+    /// <summary>When it has logged that it is replaced; null if it has not.</summary>
+    public TimeSpan? FencedAt { get; set; }
+
     /// <summary>Whether it is restored from a shard that the restored cluster had left behind.</summary>
     public bool IsAbandoned { get; set; }
 

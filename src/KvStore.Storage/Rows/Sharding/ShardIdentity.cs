@@ -22,8 +22,9 @@ public static class ShardIdentity
         map.Generations.SequenceEqual(other.Generations);
 
     /// <summary>Returns whether a map proves that the shard with another, confirmed map has been replaced.</summary>
-    public static bool Supersedes(this SlotMap map, SlotMap other) =>
-        map.HasGenerationOf(other) ? map.CompareIncarnation(other, other.Self) > 0 : map.DescendsFrom(other);
+    public static bool Supersedes(this SlotMap map, SlotMap other) => map.HasGenerationOf(other)
+        ? map.CompareIncarnation(other, other.Self) > 0 && map.FindMember(other.Self)!.ClusterId != other.ClusterId
+        : map.DescendsFrom(other);
 
     /// <summary>Returns whether two shards serve, and each takes the other for the current one of its name.</summary>
     public static bool IsPeerOf(this SlotMap own, SlotMap other) => own.GetRelation(other) == ShardRelation.Current
@@ -44,14 +45,14 @@ public static class ShardIdentity
             return ShardRelation.Unknown;
         }
 
-        if (other.IsReplaced || own.Supersedes(other))
+        if (other.IsReplaced || (own.Supersedes(other) && !other.Supersedes(own)))
         {
             return ShardRelation.OtherIsReplaced;
         }
 
         if (other.Supersedes(own))
         {
-            return ShardRelation.SelfIsReplaced;
+            return own.Supersedes(other) ? ShardRelation.Diverged : ShardRelation.SelfIsReplaced;
         }
 
         // All members know of a shard before it gets slots. A restore before format 7 has left no other trace.

@@ -43,6 +43,9 @@ public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ra
     /// </summary>
     public SlotSet? AcceptedLoss { get; init; }
 
+    /// <summary>The cluster time at which the operator has last accepted a loss, in Unix milliseconds.</summary>
+    public long AcceptedAtMs { get; init; }
+
     /// <summary>Whether the map is confirmed. Call <see cref="ShardIdentity.AsStoredBy"/> on a stored one.</summary>
     public bool IsConfirmed => ConfirmedBy != "";
 
@@ -255,6 +258,7 @@ public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ra
         Generations = [.. stored.Generations],
         IsReplaced = stored.IsReplaced,
         AcceptedLoss = stored.AcceptedLoss is { } loss ? SlotSet.Parse(loss.Slots) : null,
+        AcceptedAtMs = stored.AcceptedLoss?.TimeMs ?? 0,
     };
 
     internal StoredSlotMap Encode() => new()
@@ -290,6 +294,6 @@ public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ra
         PendingFor = PendingFor,
         Generations = { Generations },
         IsReplaced = IsReplaced,
-        AcceptedLoss = AcceptedLoss is null ? null : new() { Slots = AcceptedLoss.ToString() },
+        AcceptedLoss = AcceptedLoss is null ? null : new() { Slots = AcceptedLoss.ToString(), TimeMs = AcceptedAtMs },
     };
 }

@@ -44,6 +44,9 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// <inheritdoc cref="Entry.Writer"/>
     public object? Writer { get; init; }
 
+    /// <summary>Runs on the loop just before the write would be logged. If it is false, that is rejected.</summary>
+    public Func<bool>? Precondition { get; init; }
+
     /// <summary>Whether the write succeeds only once it is committed, even if the write quorum is met.</summary>
     public bool RequiresCommit { get; init; }
 

@@ -116,6 +116,9 @@ internal sealed class Replica
     /// </summary>
     public string? Unavailability => Health.Unavailability ?? Membership.Problem;
 
+    /// <inheritdoc cref="Proposer.LargeExportBytes"/>
+    public long LargeExportBytes => _proposer.LargeExportBytes;
+
     public MembershipPublisher Membership { get; }
 
     public CatchUpTracker CatchUp { get; }

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.IO.Pipelines;
 using KvStore.Client;
 using KvStore.Node.Sharding;
@@ -46,6 +47,40 @@ public sealed class SlotMoveSlowLinkTests : SlotMoveTestBase
 
         Assert.True(Source.Nodes.Leader.Services.GetRequiredService<SlotMover>().Exporter.Snapshot.IsOpen);
         await ResumeAsync(adding);
+    }
+
+    [Theory]
+    [InlineData("a", true)]
+    [InlineData("b", false)]
+    public async Task A_large_write_after_the_check_of_the_size_defers_the_handover_of_its_slot(string key, bool defers)
+    {
+        var adding = await AddUntilAsync(response => response.Index > 0);
+        var traceId = ActivityContext.Parse((await Source.GetMapAsync()).Move!.TraceParent, null).TraceId;
+        Task? writing = null;
+
+        // The span starts between the check and the entry of the handover.
+        using var listener = new ActivityListener
+        {
+            ShouldListenTo = source => source.Name.StartsWith("KvStore", StringComparison.OrdinalIgnoreCase),
+            Sample = (ref options) =>
+            {
+                if (options.Name == "hand over slots" && options.Parent.TraceId == traceId)
+                {
+                    writing ??= RunAsync(Source, $"SET {key} {new string('x', 1_200_000)}");
+                    writing.Wait();
+                }
+
+                return ActivitySamplingResult.None;
+            },
+        };
+        ActivitySource.AddActivityListener(listener);
+        var isDeferred = false;
+        StopsAt = response => isDeferred |= response.IsHandoverDeferred;
+
+        await ResumeAsync(adding);
+
+        Assert.NotNull(writing);
+        Assert.Equal(defers, isDeferred);
     }
 
     protected override void ConfigureSource(IServiceCollection services) => ChangeContext(

@@ -33,6 +33,8 @@ internal sealed class Proposer(
     private const int LongRunningClockToleranceMs = 1_000;
     private const int RetriedClockToleranceMs = 5_000;
 
+    private const int MinLargeExportBytes = 64 << 10;
+
     // Expensive commands must not keep the leader from sending heartbeats.
     private static readonly TimeSpan MaxTimePerIteration = TimeSpan.FromMilliseconds(100);
 
@@ -52,6 +54,9 @@ internal sealed class Proposer(
     /// <summary>When commands that were set aside need an iteration, in monotonic time; null if none does.</summary>
     public TimeSpan? PostponedUntil =>
         _pacer.NextTimer is null || evictor.NextTimer < _pacer.NextTimer ? evictor.NextTimer : _pacer.NextTimer;
+
+    /// <summary>The total size of the large writes that this node has accepted for slots that move away.</summary>
+    public long LargeExportBytes { get; private set; }
 
     private bool CanResumeAfterPreviousLease =>
         _awaitingPreviousLease.Count > 0 && (raft.PreviousLeaseExpiresAt is null || !CanAcceptWrites);
@@ -150,6 +155,15 @@ internal sealed class Proposer(
         _ => RetriedClockToleranceMs + (long)command.RunTime.TotalMilliseconds,
     };
 
+    private static Verdict.Respond? CheckPrecondition(PendingCommand command) =>
+        command.Precondition?.Invoke() == false ? new(new WriteResult.Rejected("A precondition has failed.")) : null;
+
+    private static long MeasureLargeExport(Transaction? txn) =>
+        txn is { Catalog.Slots.Move: { IsExport: true } move, Entry: { DataBytes: >= MinLargeExportBytes } entry }
+        && new SlotChanges(move.Slots, txn.Catalog).Concerns(entry)
+            ? entry.DataBytes
+            : 0;
+
     private void ProposeBatch(TimeSpan deadline)
     {
         var batchBytes = 0;
@@ -170,7 +184,17 @@ internal sealed class Proposer(
             }
 
             var verdict = CheckAdmission(command, isLogFull) ?? Validate(command);
-            switch (verdict is Verdict.Append ? CheckSpace(command, ref headroomBytes) : verdict)
+            if (verdict is Verdict.Append)
+            {
+                verdict = CheckPrecondition(command) ?? CheckSpace(command, ref headroomBytes);
+            }
+
+            if (verdict is Verdict.Append)
+            {
+                LargeExportBytes += MeasureLargeExport(command.Transaction);
+            }
+
+            switch (verdict)
             {
                 case Verdict.Append when command.UpdateSettings is not null:
                     appender.ProposeSettings(command);

@@ -140,23 +140,34 @@ internal sealed record MoveContext(
 
     /// <summary>Takes a step of a move, unless another leader, an operator or a flush has changed the move.</summary>
     /// <returns>The committed map afterwards.</returns>
-    public async Task<SlotMap> StepAsync(SlotMove expected, Action<Transaction, SlotMap> step) =>
-        (await ExecuteAsync((txn, map) =>
+    public async Task<SlotMap> StepAsync(
+        SlotMove expected, Action<Transaction, SlotMap> step, Func<bool>? precondition = null)
+    {
+        return (await ExecuteAsync(Execute, precondition))!;
+
+        void Execute(Transaction txn, SlotMap map)
         {
             var isCurrent = map.Move == expected && !map.IsReplaced;
             step(txn, isCurrent ? map : throw MoveException.Conflict("The move has changed."));
-        }))!;
+        }
+    }
 
     /// <summary>Replaces or ends a move, like <see cref="StepAsync"/>.</summary>
     public Task<SlotMap> ReplaceAsync(SlotMove expected, SlotMove? next) =>
         StepAsync(expected, (txn, map) => txn.PutSlots(map with { Move = next }));
 
     /// <summary>Runs a transaction if the shard has a map, and waits until all that it has seen is committed.</summary>
-    public async Task<SlotMap?> ExecuteAsync(Action<Transaction, SlotMap> execute)
+    /// <param name="precondition">See <see cref="PendingCommand.Precondition"/>.</param>
+    public async Task<SlotMap?> ExecuteAsync(Action<Transaction, SlotMap> execute, Func<bool>? precondition = null)
     {
         SlotMap? map = null;
         MoveException? refusal = null;
-        var command = new PendingCommand(key: [], arrivedAt: 0) { Execute = Run, RequiresCommit = true };
+        var command = new PendingCommand(key: [], arrivedAt: 0)
+        {
+            Execute = Run,
+            Precondition = precondition,
+            RequiresCommit = true,
+        };
         await Replica.Executor.SubmitAsync(command);
         var result = await command.Completion;
         await Task.Yield(); // The completing thread has clients' replies to send.

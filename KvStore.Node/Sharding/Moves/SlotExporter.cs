@@ -164,6 +164,8 @@ internal sealed class SlotExporter(MoveContext context)
             return changes;
         }
 
+        var largeBytesBefore = await context.Loop.QueryAsync(static replica => replica.LargeExportBytes);
+
         // This entry commits after the writes in flight, which count too. It also keeps an earlier pull that is still
         // running from handing over, when this one makes the target stop holding requests.
         move = (await context.ReplaceAsync(move, move with { Attempt = move.Attempt + 1 })).Move!;
@@ -186,10 +188,31 @@ internal sealed class SlotExporter(MoveContext context)
         }
 
         using var span = MoveContext.StartSpan("hand over slots", move);
-        var handedOver = move with { Phase = MovePhase.HandedOver };
-        await context.StepAsync(move, (txn, map) => txn.PutSlots(map.Assign(move) with { Move = handedOver }));
+        var isAllowed = true;
+        try
+        {
+            await context.StepAsync(move, HandOver, CheckAgain);
+        }
+        catch (MoveException) when (!isAllowed)
+        {
+            return new ShardResponse { IsHandoverDeferred = true };
+        }
+
         context.Log.SlotsHandedOver(move.Slots, move.Target);
         return await ReadChangesAsync(pulled);
+
+        void HandOver(Transaction txn, SlotMap map)
+        {
+            var handedOver = move with { Phase = MovePhase.HandedOver };
+            txn.PutSlots(map.Assign(move) with { Move = handedOver });
+        }
+
+        // Clients have kept writing while the rest was measured.
+        bool CheckAgain()
+        {
+            isAllowed = restBytes + context.Replica.LargeExportBytes - largeBytesBefore <= maxBytes;
+            return isAllowed;
+        }
     }
 
     private long[] GetDatabaseBytes() =>

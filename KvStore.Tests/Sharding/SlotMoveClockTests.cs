@@ -1,5 +1,6 @@
 using System.Globalization;
 using KvStore.Node.Sharding;
+using KvStore.Storage;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Sharding;
@@ -54,12 +55,10 @@ public sealed class SlotMoveClockTests : SlotMoveTestBase
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task A_source_that_starts_ahead_during_a_move_revives_no_key(bool isHandedOver)
+    public async Task A_source_that_starts_ahead_before_the_handover_revives_no_key(bool isTargetLevel)
     {
         await RunAsync(Source, $"SET a v PX {3 * HourMs}", $"SET {{a}}gone v PX {HourMs}");
-        ShardResponse? last = null;
-        var adding = await AddUntilAsync(response => (last = response).IsHandedOver == isHandedOver && last.Index > 0);
-        last!.Backlog = 1; // The target has to pull again.
+        var adding = await AddUntilAsync(response => response.Index > 0 && (response.SnapshotId == 0) == isTargetLevel);
 
         await StartAheadAsync(Source);
         await ResumeAsync(adding);
@@ -105,6 +104,47 @@ public sealed class SlotMoveClockTests : SlotMoveTestBase
         await StartAheadAsync(Source);
         (await adding).AssertSuccess();
         await Task.WhenAll(Source.Nodes.StopAllAsync(), Target.Nodes.StopAllAsync());
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_source_that_starts_ahead_after_the_handover_changes_no_TTL(bool isLogLost)
+    {
+        await RunAsync(Source, $"SET a v PX {HourMs}");
+        ShardResponse? last = null;
+        var adding = await AddUntilAsync(response => (last = response).IsHandedOver);
+        last!.Backlog = 1; // The target has to pull again.
+        last.Status = isLogLost ? ShardResponse.Types.Outcome.Lost : ShardResponse.Types.Outcome.Ok;
+        var hasCopiedAgain = false;
+        OnSending = request => hasCopiedAgain |= request.Page > 0;
+
+        await StartAheadAsync(Source);
+        await ResumeAsync(adding);
+
+        Assert.InRange(await ReadLastNumberAsync("PTTL a"), HourMs / 2, HourMs);
+        Assert.Equal(isLogLost, hasCopiedAgain);
+    }
+
+    [Fact]
+    public async Task A_target_that_starts_ahead_just_before_the_handover_changes_no_TTL()
+    {
+        await RunAsync(Source, $"SET a v PX {HourMs}");
+        OnSending = request =>
+        {
+            if (SlotMap.Parse(request.Map.Span).Move is { IsHandover: true })
+            {
+                Stopped.TrySetResult();
+                throw new MoveException("The link is down.");
+            }
+        };
+        var adding = await AddUntilAsync(_ => false);
+
+        await StartAheadAsync(Target);
+        OnSending = _ => { };
+
+        await ResumeAsync(adding);
+        Assert.InRange(await ReadLastNumberAsync("PTTL a"), HourMs / 2, HourMs);
     }
 
     protected override void ConfigureSource(IServiceCollection services) =>

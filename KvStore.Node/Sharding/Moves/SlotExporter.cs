@@ -137,7 +137,7 @@ internal sealed class SlotExporter(MoveContext context)
 
         if (pulled.SourceIndex == 0)
         {
-            if (pulled.TimeShiftMs != 0 && move.TimeShiftMs != pulled.TimeShiftMs)
+            if (move.TimeShiftMs != pulled.TimeShiftMs)
             {
                 move = (await context.ReplaceAsync(move, move with { TimeShiftMs = pulled.TimeShiftMs })).Move!;
             }
@@ -203,14 +203,15 @@ internal sealed class SlotExporter(MoveContext context)
 
         void HandOver(Transaction txn, SlotMap map)
         {
-            var handedOver = move with { Phase = MovePhase.HandedOver };
+            var handedOver = move with { Phase = MovePhase.HandedOver, HandedOverAtMs = txn.NowMs };
             txn.PutSlots(map.Assign(move) with { Move = handedOver });
         }
 
-        // Clients have kept writing while the rest was measured.
+        // Clients have kept writing while the rest was measured, and a new term can have another cluster time.
         bool CheckAgain()
         {
-            isAllowed = restBytes + context.Replica.LargeExportBytes - largeBytesBefore <= maxBytes;
+            isAllowed = restBytes + context.Replica.LargeExportBytes - largeBytesBefore <= maxBytes
+                && (request.ComparedTerm == 0 || request.ComparedTerm == context.Replica.Raft.Term);
             return isAllowed;
         }
     }
@@ -275,6 +276,7 @@ internal sealed class SlotExporter(MoveContext context)
             Index = index,
             Backlog = backlog,
             IsHandedOver = isHandedOver,
+            HandedOverAtMs = catalog.Slots?.Move?.HandedOverAtMs ?? 0,
         };
     }
 }

@@ -22,9 +22,6 @@ internal sealed class SlotImporter(MoveContext context)
     private const int MaxHandoverBytes = 1 << 20;
     private const int MaxHandoverTransferMs = 5_000;
 
-    // After the handover, waiting this much longer for the clock is better than another copy.
-    private const int MaxClockWaitMs = 15_000;
-
     private (string MoveId, int Count) _copies; // Those that this node has started.
 
     private bool IsImporting => context.Replica.Status.IsLeader
@@ -65,11 +62,25 @@ internal sealed class SlotImporter(MoveContext context)
         var transferableBytes = 0L;
         var isAnnounced = false;
         await AnnouncePhaseAsync();
+        var comparedTerm = 0L;
+        if (map.Move is { IsHandover: true, SourceIndex: > 0 } resumed)
+        {
+            // The next pull can cause the handover, and this leader may have started with another cluster time.
+            var probe = await ProbeAsync(map, cancellationToken);
+            comparedTerm = probe.Response.Term;
+            if (HasClockJumped(resumed, probe))
+            {
+                map = await AbandonAsync(resumed, probe.Response);
+                await AnnouncePhaseAsync();
+            }
+        }
+
         while (map.Move is { IsImport: true, SourceIndex: > 0 } move)
         {
             using var span = MoveContext.StartSpan(move.IsHandover ? "take over slots" : "copy changes", move);
             var request = new ShardRequest { IsFallingBehind = pullsWithoutGain > MaxPullsWithoutGain };
             request.MaxHandoverBytes = Math.Max(MaxHandoverBytes, request.IsFallingBehind ? transferableBytes : 0);
+            request.ComparedTerm = comparedTerm;
             var pull = await PullAsync(map, request, cancellationToken);
             var response = pull.Response;
             if (response.Status != Outcome.Ok || HasClockJumped(move, pull))
@@ -79,6 +90,7 @@ internal sealed class SlotImporter(MoveContext context)
                 return map;
             }
 
+            comparedTerm = response.Term;
             if (response.IsHandoverDeferred)
             {
                 if (request.IsFallingBehind)
@@ -102,7 +114,7 @@ internal sealed class SlotImporter(MoveContext context)
             if (response is { IsHandedOver: true, Backlog: 0 })
             {
                 // What the source has reported as expired must not come back.
-                await context.WaitForClockAsync(response.TimeMs + move.TimeShiftMs, cancellationToken);
+                await context.WaitForClockAsync(GetServedUntilMs(move, response), cancellationToken);
                 return await WriteAsync(map, response.Rows, next: null, cancellationToken);
             }
 
@@ -154,15 +166,27 @@ internal sealed class SlotImporter(MoveContext context)
         return new ShardResponse { Status = status, Reason = reason, FitsInParts = shortage?.FitsInParts == true };
     }
 
-    // If this shard's time has jumped ahead after the handover, the keys expire early, just as its own do.
-    private bool HasClockJumped(SlotMove move, RoundTrip pull) => pull.Response.IsHandedOver
-        ? move.TimeShiftMs - pull.MaxShiftMs > context.MaxClockSkewMs + MaxClockWaitMs
-        : !pull.AgreesWith(move.TimeShiftMs, context.MaxClockSkewMs);
+    // After the handover, the source's clock no longer concerns the keys, and this shard's applies as to its own.
+    private bool HasClockJumped(SlotMove move, RoundTrip trip) =>
+        !trip.Response.IsHandedOver && !trip.AgreesWith(move.TimeShiftMs, context.MaxClockSkewMs);
+
+    // The source has served reads until the handover was committed, and the clocks agreed then. If its time is now
+    // further ahead than that explains, it has jumped since. The result is in this shard's cluster time.
+    private long GetServedUntilMs(SlotMove move, ShardResponse response)
+    {
+        var latestMs = Math.Max(context.Replica.NowMs, response.HandedOverAtMs + move.TimeShiftMs);
+        return Math.Min(response.TimeMs + move.TimeShiftMs, latestMs + context.MaxClockSkewMs);
+    }
 
     // Clocks that nearly agree get no shift, so that absolute expiry times stay as the clients have set them.
     private async Task<SlotMap> MeasureTimeShiftAsync(SlotMap map, CancellationToken cancellationToken)
     {
-        var probe = await AskSourceAsync(map, new ShardRequest(), cancellationToken);
+        var probe = await ProbeAsync(map, cancellationToken);
+        if (probe.Response.IsHandedOver)
+        {
+            return map;
+        }
+
         var shiftMs = probe.AgreesWith(shiftMs: 0, context.MaxClockSkewMs / 2) ? 0 : probe.MaxShiftMs;
         return await context.ReplaceAsync(map.Move!, map.Move! with { TimeShiftMs = shiftMs });
     }
@@ -225,19 +249,31 @@ internal sealed class SlotImporter(MoveContext context)
     {
         request.Type = Kind.Pull;
         request.HasClients = context.Throttle.HasClients;
-        return AskSourceAsync(map, request, cancellationToken);
+        return RetryAsync(map, _ => AskSourceAsync(map, request, cancellationToken), cancellationToken);
     }
 
-    private Task<RoundTrip> AskSourceAsync(SlotMap map, ShardRequest request, CancellationToken cancellationToken)
+    // Reads the source's clock without causing a handover.
+    private Task<RoundTrip> ProbeAsync(SlotMap map, CancellationToken cancellationToken)
     {
-        return RetryAsync(map, _ => SendAsync(), cancellationToken);
+        return RetryAsync(map, _ => ExchangeAsync(), cancellationToken);
 
-        async Task<RoundTrip> SendAsync()
+        async Task<RoundTrip> ExchangeAsync()
         {
-            var sentAtMs = context.Replica.NowMs;
-            var response = await context.SendAsync(map.Move!.Source, map, request, cancellationToken);
-            return new RoundTrip(response, sentAtMs, context.Replica.NowMs);
+            var probe = await AskSourceAsync(map, new ShardRequest(), cancellationToken);
+            var source = probe.Response.Map.IsEmpty ? null : SlotMap.Parse(probe.Response.Map.Span);
+
+            // The clock of an empty replacement is no reason to give up what may be the only copy.
+            MoveException.ThrowUnlessPeers(source, map);
+            probe.Response.IsHandedOver = source?.Move is { IsHandover: true } move && move.Id == map.Move!.Id;
+            return probe;
         }
+    }
+
+    private async Task<RoundTrip> AskSourceAsync(SlotMap map, ShardRequest request, CancellationToken cancellationToken)
+    {
+        var sentAtMs = context.Replica.NowMs;
+        var response = await context.SendAsync(map.Move!.Source, map, request, cancellationToken);
+        return new RoundTrip(response, sentAtMs, context.Replica.NowMs);
     }
 
     /// <param name="next">The move afterwards; null if the shard then owns the slots.</param>

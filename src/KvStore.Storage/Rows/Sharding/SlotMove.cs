@@ -20,6 +20,9 @@ public sealed record SlotMove(string Id, string Source, string Target, SlotSet S
     /// </summary>
     public long TimeShiftMs { get; init; }
 
+    /// <summary>On the source, its cluster time at the handover; 0 before, or if an older release logged it.</summary>
+    public long HandedOverAtMs { get; init; }
+
     /// <summary>The W3C <c>traceparent</c> of the move's spans; empty if it is not traced.</summary>
     public string TraceParent { get; init; } = "";
 
@@ -47,6 +50,7 @@ public sealed record SlotMove(string Id, string Source, string Target, SlotSet S
             Attempt = stored.Attempt,
             SourceIndex = stored.SourceIndex,
             TimeShiftMs = stored.TimeShiftMs,
+            HandedOverAtMs = stored.HandedOverAtMs,
             TraceParent = stored.TraceParent,
             IsInterrupted = stored.IsInterrupted,
         };
@@ -62,6 +66,7 @@ public sealed record SlotMove(string Id, string Source, string Target, SlotSet S
         Attempt = Attempt,
         SourceIndex = SourceIndex,
         TimeShiftMs = TimeShiftMs,
+        HandedOverAtMs = HandedOverAtMs,
         TraceParent = TraceParent,
         IsInterrupted = IsInterrupted,
     };

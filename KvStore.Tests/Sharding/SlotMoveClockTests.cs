@@ -1,6 +1,7 @@
 using System.Globalization;
 using KvStore.Node.Sharding;
 using KvStore.Storage;
+using KvStore.Tests.Cli;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Sharding;
@@ -87,23 +88,35 @@ public sealed class SlotMoveClockTests : SlotMoveTestBase
     }
 
     [Fact]
-    public async Task A_source_with_backups_keeps_the_keys_until_its_clock_has_passed_the_takeover()
+    public async Task A_restore_refuses_a_time_at_which_no_shard_has_the_moved_keys_and_accepts_others()
     {
         using var backups = new TemporaryFolder();
-        Source.Nodes.Settings["BACKUP_URL"] = Path.Combine(backups.Path, "backups");
-        Target.Nodes.Settings["BACKUP_URL"] = Path.Combine(backups.Path, "backups");
-        await Task.WhenAll(Source.RestartAsync(Source), StartAheadAsync(Target));
+        var url = Path.Combine(backups.Path, "backups");
+        Source.Nodes.Settings["BACKUP_URL"] = url;
+        Target.Nodes.Settings["BACKUP_URL"] = url;
+        await Task.WhenAll(Source.RestartAsync(Source), Target.RestartAsync(Source, Target));
         await RunAsync(Source, "SET a 1");
+        await JoinAsync();
+        var beforeMove = await BackUpAsync();
+        await StartAheadAsync(Target);
 
-        var adding = AddAsync();
+        (await AddAsync()).AssertSuccess();
 
-        await Target.WaitForAsync("GET a", "$1 1");
-        await Eventually.IsTrueAsync(
-            "the source to wait", async () => (await Source.RunToolAsync("status")).Output.Contains("120 min"));
-        Assert.Contains("keys=1", await Source.Primary.ExecuteAsync("INFO keyspace"));
-        await StartAheadAsync(Source);
-        (await adding).AssertSuccess();
+        var afterMove = await BackUpAsync();
         await Task.WhenAll(Source.Nodes.StopAllAsync(), Target.Nodes.StopAllAsync());
+        Assert.Contains("Choose an earlier or a later time", (await RestoreAsync(afterMove)).Error);
+        Assert.Matches("Restored 1 key .*shard1", (await RestoreAsync(beforeMove)).Output);
+        Assert.Matches("Restored 1 key .*shard2", (await RestoreAsync(afterMove.AddHours(3))).Output);
+
+        async Task<DateTime> BackUpAsync()
+        {
+            (await Source.RunToolAsync("backup create")).AssertSuccess();
+            (await Target.RunToolAsync("backup create")).AssertSuccess();
+            return DateTime.UtcNow;
+        }
+
+        Task<CliResult> RestoreAsync(DateTime time) => KvStoreCli.RunAsync(
+            "backup", "restore", "--url", url, "--time", $"{time:O}", "--data", $"{backups.Path}/{time.Ticks}");
     }
 
     [Theory]

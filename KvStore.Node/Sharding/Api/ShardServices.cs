@@ -56,7 +56,6 @@ internal static class ShardServices
                 Throttle = provider.GetRequiredService<MoveThrottle>(),
                 Address = options.Sharding.Find(options.Sharding.Name)!.Entry,
                 ConfiguredShards = [.. options.Sharding.Shards.Select(shard => shard.Name)],
-                HasBackups = backups is not null,
                 HasBackedUp = index => backups?.HasBackedUp(index) != false,
             };
         });

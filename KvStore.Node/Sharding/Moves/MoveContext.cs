@@ -44,9 +44,6 @@ internal sealed record MoveContext(
     /// <summary>The names in this node's <c>SHARDS</c>.</summary>
     public IReadOnlyList<string> ConfiguredShards { get; init; } = [];
 
-    /// <summary>Whether the shard has continuous backups, and so can be restored to a time.</summary>
-    public bool HasBackups { get; init; } = true;
-
     /// <summary>Returns whether the shard's backups have a log index. Without backups, it returns true.</summary>
     public Func<long, bool> HasBackedUp { get; init; } = static _ => true;
 

@@ -83,13 +83,9 @@ internal sealed class SlotExporter(MoveContext context)
         switch (response.Status, move.Phase)
         {
             case (Outcome.Owned, MovePhase.HandedOver):
-                // A restore to a time must not find the deletion here without the ownership there.
-                if (context.HasBackups)
-                {
-                    Snapshot.Close();
-                    await context.WaitForClockAsync(response.TimeMs, cancellationToken);
-                }
-
+                // If the clocks nearly agree, no restore to a time finds the deletion here without the ownership there.
+                var untilMs = Math.Min(response.TimeMs, context.Replica.NowMs + context.MaxClockSkewMs);
+                await context.WaitForClockAsync(untilMs, cancellationToken);
                 await context.ReplaceAsync(move, move with { Phase = MovePhase.Deleting });
                 break;
             case (Outcome.Owned, MovePhase.Exporting):

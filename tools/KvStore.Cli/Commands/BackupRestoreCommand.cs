@@ -109,7 +109,8 @@ internal sealed class BackupRestoreCommand : BackupCommand
     {
         var maps = shards.Select(shard => shard.Slots).OfType<SlotMap>().ToList();
         var missing = cluster.MemberNames.Except(maps.Select(map => map.Self)).ToList();
-        if (missing is not [] && new SlotClaims(maps.Select(map => map.AsStoredBy("restored"))).Unclaimed.Count > 0)
+        var unclaimed = new SlotClaims(maps.Select(map => map.AsStoredBy("restored"))).Unclaimed;
+        if (missing is not [] && unclaimed.Count > 0)
         {
             throw new CliException(
                 $"The backups lack {string.Join(", ", missing)} of this cluster at that point. Choose another time. "
@@ -122,6 +123,13 @@ internal sealed class BackupRestoreCommand : BackupCommand
                 $"At that point, the backups of {cluster.Self} and {other.Self} come from different clusters or "
                 + "restores. Choose another time, or pass the IDs that belong together with --cluster. kvstore backup "
                 + "list shows them.");
+        }
+
+        if (unclaimed.Count > 0)
+        {
+            throw new CliException(
+                $"At that point, no shard has the keys of the slots {unclaimed}, which moved between shards whose "
+                + "clocks or backups differ. Choose an earlier or a later time, before or after that move on both.");
         }
     }
 

@@ -91,6 +91,7 @@ internal sealed class SlotMover(MoveContext context)
             },
             _ => throw MoveException.Conflict("The request is unknown. Upgrade all shards to the same release."),
         };
+        response.Format = context.Replica.Store.State.LogTail.Format;
         response.Term = context.Replica.Status.Term;
         response.TimeMs = context.Replica.NowMs;
         return response;

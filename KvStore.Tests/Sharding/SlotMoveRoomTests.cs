@@ -137,6 +137,22 @@ public sealed class SlotMoveRoomTests : SlotMoveTestBase
         Assert.Equal(["+OK", ":2"], await RunAsync(Source, "SELECT 1", "DBSIZE"));
     }
 
+    [Fact]
+    [Trait(Speed.Trait, Speed.Slow)]
+    public async Task Many_small_keys_with_a_TTL_make_no_room_for_large_ones_without()
+    {
+        (await AddAsync()).AssertSuccess();
+        await RunAsync(Target, [.. ListKeys(Target, "a", 100).Select(key => $"SET {key} 1 EX 3600")]);
+        await RunAsync(Source, [.. ListKeys(Source, "a", 6_000).Select(key => $"SET {key} 1 EX 3600")]);
+        await Task.WhenAll(WriteRandomAsync(Source, "kept", 1_700), WriteRandomAsync(Target, "kept", 800));
+        await RunAsync(Source, "CONFIG SET maxmemory 20000000 maxmemory-policy volatile-lru");
+
+        Assert.Contains("maxmemory", (await RemoveAsync()).Error);
+
+        Assert.Equal([":900"], await RunAsync(Target, "DBSIZE"));
+        await Source.WaitForAsync("SET b 1", "+OK");
+    }
+
     private static List<string> ListKeys(TestShard shard, string prefix, int count)
     {
         var map = shard.Nodes.Leader.Services.GetRequiredService<ShardRouter>().Map!;

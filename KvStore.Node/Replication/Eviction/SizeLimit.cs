@@ -84,10 +84,11 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
         // A command such as RENAME or XACK can add a few bytes, and is not refused for that.
         var isLimited = IsEnforced && txn.Growth is { HasAddedData: true } or { HasMovedKey: true };
         var (growthBytes, largestKeyBytes) = isLimited ? txn.MeasureWrites(group) : default;
+        var isImport = txn.Entry is { SlotChange: not SlotChange.None };
 
         // Slots that have been handed over cannot go back, and no shard serves them until all their keys are here.
         var isCopyingAgain = txn.Catalog.Slots?.Move is { IsHandover: true, SourceIndex: 0 };
-        if (growthBytes <= 0 || (isCopyingAgain && txn.Entry!.SlotChange != SlotChange.None))
+        if (growthBytes <= 0 || (isCopyingAgain && isImport))
         {
             return true;
         }
@@ -120,9 +121,10 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
             return true;
         }
 
-        // Eviction may find only keys of moving slots, and catches up when the move has ended.
+        // Eviction may find only keys of moving slots, and catches up when the move has ended. An import gets no
+        // such allowance, because its keys may never become evictable.
         var hasForeignKeys = txn.Catalog.Slots is { HasForeignKeys: true };
-        if (hasForeignKeys && excessBytes + growthBytes <= group.MaxBytes)
+        if (hasForeignKeys && !isImport && excessBytes + growthBytes <= group.MaxBytes)
         {
             return true;
         }
@@ -136,7 +138,8 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
 
         if (waitTime >= MoveTimeout && hasForeignKeys)
         {
-            refusal = Refuse("The keys of moving slots do not fit", "Raise it, or wait until the move has ended.");
+            var remedy = isImport ? "Raise it, and move them again." : "Raise it, or wait until the move has ended.";
+            refusal = Refuse("The keys of moving slots do not fit", remedy);
             return false;
         }
 

@@ -83,6 +83,25 @@ public sealed class SlotMoveSlowLinkTests : SlotMoveTestBase
         Assert.Equal(defers, isDeferred);
     }
 
+    [Fact]
+    public async Task A_failed_pull_is_no_longer_reported_while_its_retry_arrives()
+    {
+        var target = Target.Nodes.Leader.Services.GetRequiredService<MoveContext>();
+        var pullCount = 0;
+        OnSending = request =>
+        {
+            if (request.Type == ShardRequest.Types.Kind.Pull && pullCount++ == 0)
+            {
+                throw new MoveException("The link is down.");
+            }
+        };
+
+        var adding = await AddUntilAsync(response => response.Rows is not null);
+
+        Assert.Null(target.Problem);
+        await ResumeAsync(adding);
+    }
+
     protected override void ConfigureSource(IServiceCollection services) => ChangeContext(
         services,
         context => context with

@@ -7,6 +7,7 @@ namespace KvStore.Tests.Sharding;
 public sealed class StalledMoveTests : SlotMoveTestBase
 {
     private readonly ManualTimestamps _time = new();
+    private readonly FailingTime _throttleTime = new();
 
     [Fact]
     public async Task A_long_handover_shows_in_the_status_and_the_metrics_until_it_ends()
@@ -57,8 +58,40 @@ public sealed class StalledMoveTests : SlotMoveTestBase
         Assert.Equal(["$1 1"], await RunAsync(Target, "GET a"));
     }
 
+    [Fact]
+    public async Task A_deletion_that_keeps_failing_shows_in_the_status()
+    {
+        var adding = await AddUntilAsync(response => response.IsHandedOver);
+        Source.Nodes.Leader.Services.GetRequiredService<MoveContext>().Throttle.OnRequest();
+        _throttleTime.IsFailing = true;
+        Resumed.SetResult();
+        await WaitForStatusAsync(exitCode: 0, "The step has failed.");
+
+        _time.Advance(TimeSpan.FromSeconds(20));
+        var count = _throttleTime.FailureCount;
+        await Eventually.IsTrueAsync("two attempts", () => Task.FromResult(_throttleTime.FailureCount >= count + 2));
+
+        await WaitForStatusAsync(exitCode: 3, "The step has failed.");
+        _throttleTime.IsFailing = false;
+        (await adding).AssertSuccess();
+    }
+
+    [Fact]
+    public async Task A_copy_that_starts_over_after_a_flush_is_not_reported_as_waiting()
+    {
+        var adding = await AddUntilAsync(response => response.Index > 0);
+        var target = Target.Nodes.Leader.Services.GetRequiredService<MoveContext>();
+        await RunAsync(Target, "FLUSHALL");
+        string? problem = null;
+        OnSending = _ => problem ??= target.Problem;
+
+        await ResumeAsync(adding);
+
+        Assert.Null(problem);
+    }
+
     protected override void ConfigureSource(IServiceCollection services) =>
-        ChangeContext(services, context => context with { Time = _time });
+        ChangeContext(services, context => context with { Time = _time, Throttle = new(_throttleTime) });
 
     protected override void ConfigureTarget(IServiceCollection services)
     {
@@ -71,4 +104,23 @@ public sealed class StalledMoveTests : SlotMoveTestBase
         result => result.ExitCode == exitCode && result.Output.Contains(text, StringComparison.Ordinal),
         result => $"{result}",
         $"the exit code {exitCode} with '{text}'");
+
+    /// <summary>Makes each batch of a deletion fail, when that consults the throttle.</summary>
+    private sealed class FailingTime : TimeProvider
+    {
+        public bool IsFailing { get; set; }
+
+        public int FailureCount { get; private set; }
+
+        public override long GetTimestamp()
+        {
+            if (IsFailing)
+            {
+                FailureCount++;
+                throw new MoveException("The step has failed.");
+            }
+
+            return base.GetTimestamp();
+        }
+    }
 }

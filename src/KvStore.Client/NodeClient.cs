@@ -307,12 +307,13 @@ public sealed class NodeClient(HttpMessageInvoker http)
 
     // The timeout starts again with each piece of the body, so a transfer that makes progress never fails for it.
     internal Task<ArraySegment<byte>> DownloadAsync(
-        HttpRequestMessage request, TimeSpan idleTimeout, CancellationToken cancellationToken)
+        HttpRequestMessage request, TimeSpan idleTimeout, Action onReceiving, CancellationToken cancellationToken)
     {
         return SendCoreAsync(request, idleTimeout, ReadAsync, cancellationToken);
 
         async Task<ArraySegment<byte>> ReadAsync(HttpResponseMessage response, CancellationTokenSource deadline)
         {
+            onReceiving();
             await using var body = await response.Content.ReadAsStreamAsync(deadline.Token);
             var capacity = Math.Min(response.Content.Headers.ContentLength ?? 0, MaxPreallocatedBytes);
             using var received = new MemoryStream((int)capacity);

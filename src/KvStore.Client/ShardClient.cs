@@ -60,11 +60,16 @@ public sealed class ShardClient(NodeClient nodes)
 
     /// <summary>Sends one shard's encoded request to the leader of another, and returns the encoded response.</summary>
     /// <remarks>The response can take any time, unless it pauses for the operation timeout.</remarks>
-    public Task<ArraySegment<byte>> SendAsync(Uri leader, byte[] message, CancellationToken cancellationToken)
+    /// <param name="leader">The other shard's leader or primary endpoint.</param>
+    /// <param name="message">The encoded request.</param>
+    /// <param name="onReceiving">Called when a successful response begins to arrive.</param>
+    /// <param name="cancellationToken">Cancels the request.</param>
+    public Task<ArraySegment<byte>> SendAsync(
+        Uri leader, byte[] message, Action onReceiving, CancellationToken cancellationToken)
     {
         var request = nodes.Post(leader, "/admin/shard/requests");
         request.Content = new ByteArrayContent(message);
-        return nodes.DownloadAsync(request, nodes.OperationTimeout, cancellationToken);
+        return nodes.DownloadAsync(request, nodes.OperationTimeout, onReceiving, cancellationToken);
     }
 
     /// <summary>Starts a move in a new trace. It then goes on by itself.</summary>

@@ -9,14 +9,18 @@ internal sealed class MoveService(SlotMover mover, ShardRouter router, RedisServ
     /// <summary>Sends a request to the primary endpoint of its receiver.</summary>
     /// <exception cref="MoveException">There is no answer.</exception>
     public static async Task<ShardResponse> SendAsync(
-        ShardRouter router, ShardClient client, ShardRequest request, CancellationToken cancellationToken)
+        ShardRouter router,
+        ShardClient client,
+        MoveContext context,
+        ShardRequest request,
+        CancellationToken cancellationToken)
     {
         var address = router.FindAddress(request.Receiver)
             ?? throw new MoveException(router.FindFault(request.Receiver)!);
         try
         {
-            return ShardResponse.Parser.ParseFrom(
-                await client.SendAsync(address.PeerUrl, request.ToByteArray(), cancellationToken));
+            return ShardResponse.Parser.ParseFrom(await client.SendAsync(
+                address.PeerUrl, request.ToByteArray(), () => context.OnReceiving(request), cancellationToken));
         }
         catch (Exception e) when (e is NodeException or InvalidProtocolBufferException)
         {

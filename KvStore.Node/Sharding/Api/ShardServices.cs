@@ -47,7 +47,8 @@ internal static class ShardServices
                 options.Sharding.Name,
                 provider.GetRequiredService<Replica>(),
                 options.Limits,
-                (request, cancellationToken) => MoveService.SendAsync(router, client, request, cancellationToken),
+                (request, cancellationToken) => MoveService.SendAsync(
+                    router, client, provider.GetRequiredService<MoveContext>(), request, cancellationToken),
                 addScript,
                 provider.GetRequiredService<TimeProvider>(),
                 Random.Shared,

@@ -29,6 +29,10 @@ internal sealed record MoveContext(
     private const int MaxKeysPerBatch = 512;
     private const int SkippedKeysPerKey = 8; // Passing over so many takes about as long as deleting one.
 
+    // After so many responses in a row have broken off, the start of another is no sign of progress.
+    private const int MaxBrokenPulls = 3;
+
+    private int _unfinishedPulls;
     private volatile Period? _wait;
     private volatile Period? _takeover;
 
@@ -86,9 +90,27 @@ internal sealed record MoveContext(
             : null;
 
     /// <param name="map">This shard's committed map.</param>
-    public Task<ShardResponse> SendAsync(
-        string shard, SlotMap map, ShardRequest request, CancellationToken cancellationToken) =>
-        Send(new ShardRequest(request) { Receiver = shard, Map = map.ToBytes() }, cancellationToken);
+    public async Task<ShardResponse> SendAsync(
+        string shard, SlotMap map, ShardRequest request, CancellationToken cancellationToken)
+    {
+        var response = await Send(new(request) { Receiver = shard, Map = map.ToBytes() }, cancellationToken);
+        if (request.Type == ShardRequest.Types.Kind.Pull)
+        {
+            Volatile.Write(ref _unfinishedPulls, 0);
+        }
+
+        return response;
+    }
+
+    /// <summary>Notes that a response has begun to arrive. That of a pull can take minutes.</summary>
+    public void OnReceiving(ShardRequest request)
+    {
+        var isPull = request.Type == ShardRequest.Types.Kind.Pull;
+        if (isPull && Interlocked.Increment(ref _unfinishedPulls) <= MaxBrokenPulls)
+        {
+            Problem = null;
+        }
+    }
 
     /// <summary>Tells other shards of a committed map now, because some clients follow only one redirection.</summary>
     public Task AnnounceAsync(SlotMap map, IEnumerable<string> shards, CancellationToken cancellationToken) =>
@@ -243,8 +265,11 @@ internal sealed record MoveContext(
         var foreign = new SlotSet(slot => !map.Owns(slot));
         await VisitKeysAsync(move, foreign, DeleteAsync, cancellationToken);
 
-        Task DeleteAsync(ListedKey[] keys) =>
-            StepAsync(move, (txn, _) => txn.DeleteForeignKeys(keys.Select(key => key.Key)));
+        async Task DeleteAsync(ListedKey[] keys)
+        {
+            await StepAsync(move, (txn, _) => txn.DeleteForeignKeys(keys.Select(key => key.Key)));
+            Problem = null;
+        }
     }
 
     /// <summary>Passes the committed keys of some slots, with their sizes, to a function in small batches.</summary>

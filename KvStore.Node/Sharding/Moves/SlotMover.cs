@@ -10,6 +10,7 @@ namespace KvStore.Node.Sharding;
 internal sealed class SlotMover(MoveContext context)
 {
     private readonly SlotImporter _importer = new(context);
+    private SlotMove? _deletion; // The last one that this node has attempted.
 
     public SlotExporter Exporter { get; } = new(context);
 
@@ -40,7 +41,8 @@ internal sealed class SlotMover(MoveContext context)
                 }
                 catch (Exception e) when (e is MoveException or StorageException)
                 {
-                    context.Problem = e.Message;
+                    // After a conflict, the next step simply starts from the new map.
+                    context.Problem = e is MoveException { IsConflict: true } ? null : e.Message;
                     await context.DelayAsync(cancellationToken);
                 }
 
@@ -104,7 +106,12 @@ internal sealed class SlotMover(MoveContext context)
             case { IsReplaced: true }:
                 break;
             case { Move: { Phase: MovePhase.Deleting } move } map:
-                context.Problem = null;
+                if (move != _deletion)
+                {
+                    _deletion = move;
+                    context.Problem = null;
+                }
+
                 await context.DeleteForeignKeysAsync(map, cancellationToken);
                 await context.ReplaceAsync(move, next: null);
                 break;

@@ -90,6 +90,19 @@ public sealed class StalledMoveTests : SlotMoveTestBase
         Assert.Null(problem);
     }
 
+    [Fact]
+    public async Task A_move_that_cannot_catch_up_is_canceled_and_succeeds_with_fewer_writes()
+    {
+        await RunAsync(Source, "SET a 1");
+        OnSending = request => request.MaxHandoverBytes = 1; // Too much is always left.
+
+        Assert.Contains("fewer writes", (await AddAsync()).Error);
+
+        OnSending = _ => { };
+        (await AddAsync()).AssertSuccess();
+        Assert.Equal(["$1 1"], await RunAsync(Target, "GET a"));
+    }
+
     protected override void ConfigureSource(IServiceCollection services) =>
         ChangeContext(services, context => context with { Time = _time, Throttle = new(_throttleTime) });
 

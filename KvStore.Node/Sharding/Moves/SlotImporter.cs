@@ -14,6 +14,7 @@ internal sealed class SlotImporter(MoveContext context)
     // If so many pulls in a row have not reduced the backlog, only the handover will.
     private const int MaxPullsWithoutGain = 20;
     private const int MaxCopies = 5;
+    private const int MaxDeferrals = 5; // Of handovers that were asked for because the backlog did not shrink.
 
     // The quota counts fresh rows uncompressed, until the engine has written them to files within a few seconds.
     private const int MaxRetriesAtQuota = 25;
@@ -59,6 +60,7 @@ internal sealed class SlotImporter(MoveContext context)
         map = map.Move!.SourceIndex == 0 ? await CopySnapshotAsync(map, cancellationToken) : map;
         var leastBacklog = long.MaxValue;
         var pullsWithoutGain = 0;
+        var deferrals = 0;
         var transferableBytes = 0L;
         var isAnnounced = false;
         await AnnouncePhaseAsync();
@@ -96,6 +98,15 @@ internal sealed class SlotImporter(MoveContext context)
                 if (request.IsFallingBehind)
                 {
                     pullsWithoutGain = 0; // Each attempt makes the source read its backlog.
+                    leastBacklog = long.MaxValue;
+                    deferrals++;
+                }
+
+                if (deferrals >= MaxDeferrals)
+                {
+                    var reason = $"The slots are written faster than {move.Target} can copy them. Run the command "
+                        + "again when there are fewer writes, or the link between the shards is faster.";
+                    await TryCancelAsync(map, reason, cancellationToken);
                 }
 
                 map = await context.ReplaceAsync(move, move with { Phase = MovePhase.Importing });

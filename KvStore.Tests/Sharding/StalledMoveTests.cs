@@ -1,4 +1,5 @@
 using KvStore.Node.Sharding;
+using KvStore.Storage;
 using KvStore.Tests.Telemetry;
 using Microsoft.Extensions.DependencyInjection;
 
@@ -101,6 +102,21 @@ public sealed class StalledMoveTests : SlotMoveTestBase
         OnSending = _ => { };
         (await AddAsync()).AssertSuccess();
         Assert.Equal(["$1 1"], await RunAsync(Target, "GET a"));
+    }
+
+    [Fact]
+    public async Task The_advice_for_an_interrupted_handover_is_to_finish_the_recovery()
+    {
+        var adding = await AddUntilAsync(response => response.IsHandedOver);
+        var target = Target.Nodes.Leader.Services.GetRequiredService<MoveContext>();
+        var move = Assert.IsType<SlotMove>(target.LatestMap!.Move);
+        _time.Advance(TimeSpan.FromSeconds(20));
+
+        var stall = MoveHealth.DescribeStall(move with { IsInterrupted = true }, target);
+
+        Assert.DoesNotContain("Keep both shards running", stall);
+        Assert.Contains("recover-a-shard.md", stall);
+        await ResumeAsync(adding);
     }
 
     protected override void ConfigureSource(IServiceCollection services) =>

@@ -12,6 +12,14 @@ internal static class MoveHealth
     /// <summary>Returns why a move needs attention, and what to do; null if it needs none.</summary>
     public static string? DescribeStall(SlotMove move, MoveContext context)
     {
+        if (move is { IsInterrupted: true, Phase: not MovePhase.Deleting })
+        {
+            return context.TakeoverDuration < StallTimeout && context.WaitDuration < StallTimeout
+                ? null
+                : $"The move of slots from {move.Source} to {move.Target} cannot go on, because one of them was lost, "
+                    + $"restored or replaced. See docs/how-to/recover-a-shard.md. {context.Problem}".TrimEnd();
+        }
+
         if (context.TakeoverDuration is var takeover && takeover >= StallTimeout)
         {
             return $"No shard may be serving the slots from {move.Source}, whose handover began "

@@ -153,6 +153,23 @@ public sealed class SlotMoveRoomTests : SlotMoveTestBase
         await Source.WaitForAsync("SET b 1", "+OK");
     }
 
+    [Fact]
+    [Trait(Speed.Trait, Speed.Slow)]
+    public async Task A_copy_that_reaches_the_quota_leaves_room_for_clients()
+    {
+        await AddWithQuotaAsync();
+        await Task.WhenAll(WriteRandomAsync(Source, "key", 1_400), WriteRandomAsync(Target, "key", 1_400));
+        OnSending = request => request.DatabaseBytes.Clear(); // The offer seems to fit.
+
+        var removing = RemoveAsync();
+        while (!removing.IsCompleted)
+        {
+            await RunAsync(Source, "SET b 1", "DEL b");
+        }
+
+        Assert.Contains("add space", (await removing).Error);
+    }
+
     private static List<string> ListKeys(TestShard shard, string prefix, int count)
     {
         var map = shard.Nodes.Leader.Services.GetRequiredService<ShardRouter>().Map!;

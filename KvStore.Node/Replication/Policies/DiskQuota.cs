@@ -54,6 +54,12 @@ internal sealed class DiskQuota(
     /// </summary>
     public long OwnOverdraftBytes => Math.Max(0, _maxOverdrawnBytes - raft.AppendedBytes - (OwnHeadroomBytes ?? 0));
 
+    /// <summary>
+    /// The headroom that a copy of moving slots leaves to clients. With that much left, the node is not full yet, and
+    /// the engine already hurries to compress fresh rows.
+    /// </summary>
+    public long ClientReserveBytes { get; private set; }
+
     /// <summary>What the followers have reported, if this node is the leader.</summary>
     public QuorumHeadroom Followers { get; } = new(raft);
 
@@ -171,6 +177,7 @@ internal sealed class DiskQuota(
         var headroomBytes = _shortage is null ? Math.Min(disk.HeadroomBytes, quota.HeadroomBytes) : 0;
         Followers.AmpleBytes = Math.Clamp(usedBytes / 4, 1, DiskUsage.MaxReserveBytes) + quota.MarginBytes;
         _maxAppendedBytes = raft.AppendedBytes + headroomBytes;
+        ClientReserveBytes = 2 * (disk.HeadroomBytes < quota.HeadroomBytes ? disk : quota).MarginBytes;
         var isDiskLow = disk.IsWithin(margins: 3);
         retention.OnDiskMeasured(usage, options.QuotaBytes, isDiskLow, now);
         store.SetShortOfSpace(isNearQuota: options.QuotaBytes is not null && quota.IsWithin(margins: 3), isDiskLow);

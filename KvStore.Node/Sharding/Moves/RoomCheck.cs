@@ -49,7 +49,7 @@ internal static class RoomCheck
                 move,
                 offer.DatabaseBytes.Sum() * (1 - offer.CompressionSavings),
                 allKeptBytes * (1 - offer.CompressionSavings),
-                replica.Quota.GetHeadroomBytes(),
+                replica.Quota.GetHeadroomBytes() - replica.Quota.ClientReserveBytes,
                 allEvictableBytes * (1 - GetCompressionSavings(replica)),
                 "Raise QUOTA_MB or enlarge the volumes"));
         }

@@ -388,6 +388,10 @@ public enum InjectedBug
     [Mutation("if (rows.Idempotency.Count > 0[[ && !BUG]] &&")]
     IdempotencyKeysStay,
 
+    /// <summary>A shard reports a time that is a minute late, so that moved keys live a minute longer.</summary>
+    [Mutation("response.TimeMs = context.Replica.NowMs[[ - (BUG ? 60_000 : 0)]];")]
+    WrongTimeShift,
+
     /// <summary>A restore of all shards starts no generation, so a shard that it left behind can win later.</summary>
     [Mutation("Generations = [[BUG ? map.Generations : ]]survey.Survivor?.Generations")]
     RestoreKeepsGeneration,

@@ -6,15 +6,23 @@ namespace KvStore.Tests.Simulation;
 /// <summary>Checks Single Owner against the committed entries of all shards.</summary>
 internal sealed class ShardOracle
 {
+    // How far a clock can move between two samples.
+    private const long SamplingErrorMs = 500;
+
     private static readonly int[] Slots =
         [.. SimulatedClusterClients.Tags.Select(tag => HashSlot.Of(KeyName.ToBytes(tag)))];
 
     private readonly List<World> _shards;
     private readonly Dictionary<int, World> _owners = [];
     private readonly Dictionary<int, Handover> _handovers = [];
+    private readonly long _maxClockSkewMs;
 
-    public ShardOracle(List<World> shards)
+    // How far the cluster time of each shard has been ahead of the simulated time, while the shard had a move.
+    private readonly Dictionary<(World Shard, string MoveId), (long MinMs, long MaxMs)> _clockOffsets = [];
+
+    public ShardOracle(List<World> shards, long maxClockSkewMs)
     {
+        _maxClockSkewMs = maxClockSkewMs;
         _shards = shards;
         shards.ForEach(shard => shard.Oracle.Committed += (entry, before, after) => Check(shard, entry, before, after));
     }
@@ -24,6 +32,17 @@ internal sealed class ShardOracle
         _shards.Select(shard => shard.Oracle.CommittedState.Catalog.Slots?.Move)
             .OfType<SlotMove>().FirstOrDefault()?.ToString()
         ?? (_owners.Count < Slots.Length ? "a slot has no owner" : null);
+
+    /// <summary>Samples the clocks of a shard's leaders, which bound the time shift of its move.</summary>
+    public void SampleClocks(World shard, SlotMove? move)
+    {
+        foreach (var leader in shard.Machines.Where(machine => machine.IsLeader && move is not null))
+        {
+            var offsetMs = leader.Replica!.NowMs - (long)shard.Time.Now.TotalMilliseconds;
+            var (minMs, maxMs) = _clockOffsets.GetValueOrDefault((shard, move!.Id), (offsetMs, offsetMs));
+            _clockOffsets[(shard, move.Id)] = (Math.Min(minMs, offsetMs), Math.Max(maxMs, offsetMs));
+        }
+    }
 
     private static bool Serves(ExpectedState state, int slot) =>
         state.Catalog.Slots is { IsCopy: false } map && map.Owns(slot);
@@ -74,12 +93,28 @@ internal sealed class ShardOracle
 
         if (after.Catalog != before.Catalog && after.Catalog.Slots is not null)
         {
-            var shiftMs = before.Catalog.Slots?.Move?.TimeShiftMs ?? 0;
-            Array.ForEach(Slots, slot => CheckOwner(shard, entry, after, slot, shiftMs));
+            SampleClocks(shard, after.Catalog.Slots.Move);
+            Array.ForEach(Slots, slot => CheckOwner(shard, entry, after, slot, before.Catalog.Slots?.Move));
         }
     }
 
-    private void CheckOwner(World shard, Entry entry, ExpectedState state, int slot, long shiftMs)
+    // A measured shift is too high by the delay of a response. Clocks that may nearly agree get none.
+    private void CheckTimeShift(World source, World target, SlotMove move)
+    {
+        var sourceOffset = _clockOffsets[(source, move.Id)];
+        var targetOffset = _clockOffsets[(target, move.Id)];
+        var delayMs = (long)ShardNetwork.RequestTimeout.TotalMilliseconds;
+        var toleranceMs = SamplingErrorMs + (move.TimeShiftMs == 0 ? _maxClockSkewMs + delayMs : 0);
+        var minMs = targetOffset.MinMs - sourceOffset.MaxMs - toleranceMs;
+        var maxMs = targetOffset.MaxMs - sourceOffset.MinMs + Math.Max(toleranceMs, SamplingErrorMs + delayMs);
+        if (move.TimeShiftMs < minMs || move.TimeShiftMs > maxMs)
+        {
+            target.Oracle.Fail(
+                $"Expiration Accuracy: times are shifted by {move.TimeShiftMs} ms, and not by {minMs} to {maxMs} ms.");
+        }
+    }
+
+    private void CheckOwner(World shard, Entry entry, ExpectedState state, int slot, SlotMove? move)
     {
         var owner = _owners.GetValueOrDefault(slot);
         if (!Serves(state, slot))
@@ -109,6 +144,8 @@ internal sealed class ShardOracle
             return;
         }
 
+        CheckTimeShift(handover.Source, shard, move!);
+        var shiftMs = move!.TimeShiftMs;
         shard.Count(shard.AreFaultsOver ? "slot moved after the faults" : "slot moved");
         shard.Count(shiftMs == 0 ? "expiry times kept" : "expiry times shifted");
         if (Describe(state, slot, shiftMs) != handover.Keys)

@@ -20,6 +20,9 @@ internal sealed class ShardSimulation(List<World> shards)
     private readonly World _world = shards[0];
     private readonly ShardNetwork _network = new(shards[0]);
 
+    // A low one makes moves shift the expiry times.
+    private readonly long _maxClockSkewMs = shards[0].Pick(100, 1_000, 20_000);
+
     // A page can be as small as one row here, and each waits for the target's simulated lag. This is the most that one
     // copy can have waited during WaitForMoves. It is no sum, so a copy that keeps starting over still times out.
     private long _copyLagMs;
@@ -78,7 +81,7 @@ internal sealed class ShardSimulation(List<World> shards)
     private void Run(SimulationPlan plan, List<FaultInjector> injectors)
     {
         _world.Trace($"Seed {plan.Seed} has {plan}");
-        var oracle = new ShardOracle(shards);
+        var oracle = new ShardOracle(shards, _maxClockSkewMs);
         foreach (var (number, shard) in shards.Index())
         {
             Start(shard, plan);
@@ -87,7 +90,7 @@ internal sealed class ShardSimulation(List<World> shards)
 
         var clients = new SimulatedClusterClients(shards);
         clients.Start();
-        AttachMovers();
+        AttachMovers(oracle);
         Operate();
         _world.Time.RunUntil(SimulationPlan.FaultPhaseDuration);
         shards.ForEach(shard => shard.AreFaultsOver = true);
@@ -150,10 +153,11 @@ internal sealed class ShardSimulation(List<World> shards)
         }
     }
 
-    private void AttachMovers()
+    private void AttachMovers(ShardOracle oracle)
     {
         foreach (var shard in shards)
         {
+            oracle.SampleClocks(shard, shard.Oracle.CommittedState.Catalog.Slots?.Move);
             _network.Attach(shard, (machine, replica, tasks) => StartProcess(shard, machine, replica, tasks));
             if (shard.Leader is { Replica.Store.State.LogTail.Catalog.Slots: null, PendingWriteCount: < 3 } leader)
             {
@@ -161,7 +165,7 @@ internal sealed class ShardSimulation(List<World> shards)
             }
         }
 
-        _world.Time.Schedule(ShardNetwork.AttachInterval, AttachMovers);
+        _world.Time.Schedule(ShardNetwork.AttachInterval, () => AttachMovers(oracle));
     }
 
     // A third shard starts without slots. DisasterSimulation covers how shards get their maps.
@@ -178,7 +182,7 @@ internal sealed class ShardSimulation(List<World> shards)
         var context = new MoveContext(
             shard.Shard, replica, shard.Options.Limits, Send, (_, _) => { }, tasks, shard.Random, machine)
         {
-            MaxClockSkewMs = _world.Pick(100, 1_000, 20_000), // A low one makes moves shift the expiry times.
+            MaxClockSkewMs = _maxClockSkewMs,
             HasBackedUp = index => shard.Backups?.GetAgent(machine.Name).HasBackedUp(index) != false,
         };
         return new ShardProcess(context, new SlotMover(context), tasks);

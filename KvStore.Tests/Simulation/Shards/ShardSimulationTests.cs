@@ -9,6 +9,7 @@ public sealed class ShardSimulationTests
         [InjectedBug.HandoverLosesTail] = "^Single Owner: .* instead of",
         [InjectedBug.SourceDeletesEarly] = "^Single Owner: .* before another shard owns it",
         [InjectedBug.IdempotencyKeysStay] = "^(Exactly Once|Linearizability): Counter",
+        [InjectedBug.WrongTimeShift] = "^Expiration Accuracy: times are shifted",
     };
 
     public static TheoryData<InjectedBug> Bugs => [.. Violations.Keys];

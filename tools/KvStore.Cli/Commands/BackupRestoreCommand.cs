@@ -48,8 +48,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
         var directory = Parsed.GetRequiredValue(_dataDirectory);
         var point = new RestorePoint(Parsed.GetValue(_time), Parsed.GetValue(_index), ClusterId);
         var catalog = await BackupCatalog.LoadAsync(target, cancellationToken);
-        var isUnshardedChosen = catalog.Histories.Any(history => history.ClusterId == ClusterId);
-        if (!isUnshardedChosen && await HasShardsAtAsync(catalog, point, cancellationToken))
+        if (await HasShardsAtAsync(catalog, point, cancellationToken))
         {
             var shards = await RestoreShardsAsync(catalog, point, directory, cancellationToken);
             var nextStep = RestoreDirectory.NextStep.Replace("this", "its shard's");
@@ -62,21 +61,10 @@ internal sealed class BackupRestoreCommand : BackupCommand
         WarnOfShards(catalog);
 
         // On Kubernetes, each shard restores itself with the same options.
-        if (Context.IsOnShard
-            && point.Index is null
-            && FindBackups(target.Location) is { } backups
-            && (ClusterId is null || backups.IsChosen))
-        {
-            point = GetPoint(backups, point);
-        }
-
-        if (point is { IsLatest: true, ClusterId: null })
-        {
-            // After the loss of all disks, the most recent cluster may be an empty one that started by itself.
-            WarnOfOtherClusters(catalog.GetHistories(clusterId: null));
-        }
-
-        var restored = await RestoreAsync(target, point, directory, CheckShard, cancellationToken);
+        var restored = point.Index is null && (Context.IsOnShard || ClusterIds.Length > 1)
+            ? await RestoreShardAsync(
+                target, FindOwnBackups(catalog, point), directory, isAlone: true, cancellationToken)
+            : await RestoreFolderAsync(target, catalog, point, directory, cancellationToken);
         if (restored.Slots is { } slots)
         {
             Context.WriteWarnings(
@@ -85,17 +73,16 @@ internal sealed class BackupRestoreCommand : BackupCommand
 
         WriteResult(restored.Json, restored.Text, RestoreDirectory.NextStep);
         return ExitCode.Success;
+    }
 
-        ShardBackups? FindBackups(string name) => ShardBackups.Find(name, catalog, point.Time, ClusterIds);
-
-        void CheckShard(SlotMap? map)
-        {
-            ThrowIfOtherShards(map);
-            if (map is not null && point is { IsLatest: true, ClusterId: null })
-            {
-                FindBackups(map.Self)?.ThrowIfAmbiguous();
-            }
-        }
+    // The map is a part of the data, so reading it takes a restore.
+    private static async Task<SlotMap?> ReadMapAsync(
+        IBackupTarget target, BackupHistory history, string directory, CancellationToken cancellationToken)
+    {
+        using var scratch = new ScratchDirectory(directory);
+        using var store = NodeStore.Open(Path.GetFullPath(scratch.FullName), nodeId: null);
+        await new BackupRestorer(target, new(ClusterId: history.ClusterId), store).RunAsync(cancellationToken);
+        return store.State.LogTail.Catalog.Slots;
     }
 
     // Returns one of the maps, with the members that all of them have together; null if there is none.
@@ -133,21 +120,36 @@ internal sealed class BackupRestoreCommand : BackupCommand
         }
     }
 
-    // A cluster that has become the first shard has its earlier backups beside the folders of the shards.
+    // A cluster that has become the first shard has its earlier backups beside the folders of the shards. It has kept
+    // its ID, so only the time tells which of the two places is meant.
     private async Task<bool> HasShardsAtAsync(
         BackupCatalog root, RestorePoint point, CancellationToken cancellationToken)
     {
-        if (root.Shards is not [var first, ..] || GetEndMs(root) is not { } endMs)
+        if (GetEndMs(root) is not { } endMs)
         {
             return root.Shards is not [];
         }
 
-        using var target = Context.CreateBackupTarget($"{root.Location}/{first}");
-        return (point.IsLatest || point.Time?.ToUnixTimeMilliseconds() > endMs)
-            && GetEndMs(await BackupCatalog.LoadAsync(target, cancellationToken)) > endMs;
+        if (!point.IsLatest && !(point.Time?.ToUnixTimeMilliseconds() > endMs))
+        {
+            return false;
+        }
 
-        static long? GetEndMs(BackupCatalog catalog) =>
-            catalog.Histories.SelectMany(history => history.Ranges).Max(range => (long?)range.LastTimeMs);
+        foreach (var shard in root.Shards)
+        {
+            using var target = Context.CreateBackupTarget($"{root.Location}/{shard}");
+            if (GetEndMs(await BackupCatalog.LoadAsync(target, cancellationToken)) > endMs)
+            {
+                return true;
+            }
+        }
+
+        return false;
+
+        long? GetEndMs(BackupCatalog catalog) => catalog.Histories
+            .Where(history => ClusterId is null || ClusterIds.Contains(history.ClusterId))
+            .SelectMany(history => history.Ranges)
+            .Max(range => (long?)range.LastTimeMs);
     }
 
     private async Task<List<Restored>> RestoreShardsAsync(
@@ -170,7 +172,7 @@ internal sealed class BackupRestoreCommand : BackupCommand
                 unused.Remove(backups);
                 using var target = Context.CreateBackupTarget($"{root.Location}/{backups.Name}");
                 var path = Path.Combine(directory, backups.Name);
-                shards.Add(await RestoreAsync(target, GetPoint(backups, point), path, check: null, cancellationToken));
+                shards.Add(await RestoreShardAsync(target, backups, path, isAlone: false, cancellationToken));
             }
 
             var cluster = MergeMembers(shards)
@@ -226,44 +228,113 @@ internal sealed class BackupRestoreCommand : BackupCommand
         {
             throw new CliException(
                 $"The backups are of the shards {string.Join(", ", names)}, but SHARDS has others. Start a cluster "
-                + "with the same shards, or run the command without SHARDS.");
+                + "with the same shards (with Helm, set shards to their number), or run the command without SHARDS.");
         }
     }
 
-    private RestorePoint GetPoint(ShardBackups backups, RestorePoint wanted)
+    private ShardBackups FindOwnBackups(BackupCatalog catalog, RestorePoint point)
     {
-        backups.ThrowIfAmbiguous();
-        if (backups is { IsChosen: false, Count: > 1 })
+        var backups = ShardBackups.Find(catalog.Location, catalog, point.Time, ClusterIds);
+        if (backups is null)
+        {
+            // Locate explains a folder that has no point at all.
+            var oldestMs = catalog.Locate(new RestorePoint()).History.Ranges[0].FirstTimeMs;
+            throw new CliException(
+                $"{catalog.Location} has no backups of {point}. Choose a time from {BackupRange.Format(oldestMs)} on. "
+                + "If the shard was added later, leave it out (with Helm, set shards to their number at that time).");
+        }
+
+        // An ID that is not in this folder can be another shard's, but also a typing error.
+        return ClusterId is null || backups.IsChosen
+            ? backups
+            : throw new CliException(
+                $"{catalog.Location} has no backups of {point} with an ID in --cluster. Add one from kvstore backup "
+                + $"list --url {catalog.Location}. {ShardBackups.ClusterIdsHint}");
+    }
+
+    private async Task<Restored> RestoreShardAsync(
+        IBackupTarget target, ShardBackups backups, string directory, bool isAlone, CancellationToken cancellationToken)
+    {
+        backups.CheckTimes();
+        var restored = await RestoreAsync(target, backups.Point, directory, CheckAsync, cancellationToken);
+        if (backups is { IsChosen: false, Earlier: not [] })
         {
             Context.WriteWarnings(
-                $"{backups.Name} has backups of {backups.Count} clusters. Using the one that began last. 'kvstore "
+                $"{backups.Name} has backups of {backups.All.Count} clusters. Using the one that began last. 'kvstore "
                 + "backup list' shows the others, and --cluster chooses one.");
         }
 
-        var point = backups.GetPoint(wanted.Time);
-        if (point.Time != wanted.Time)
+        if (backups is { IsAfterEnd: true, Time: { } time })
         {
-            Context.WriteWarnings($"The backups of {backups.Name} end before {wanted}. Restoring their last write.");
+            Context.WriteWarnings(
+                $"The backups of {backups.Name} end before {BackupRange.Format(time)}. Restoring their last write.");
         }
 
-        return point;
+        return restored;
+
+        async Task CheckAsync(SlotMap? map, long keyCount)
+        {
+            await backups.CheckSuccessionAsync(map, other => ReadMapAsync(target, other, directory, cancellationToken));
+            if (isAlone)
+            {
+                ThrowIfOtherShards(map);
+            }
+        }
+    }
+
+    // Only the data tells whether the folder is that of a shard, or of a cluster without shards.
+    private Task<Restored> RestoreFolderAsync(
+        IBackupTarget target,
+        BackupCatalog catalog,
+        RestorePoint point,
+        string directory,
+        CancellationToken cancellationToken)
+    {
+        if (point is { IsLatest: true, ClusterId: null })
+        {
+            // After the loss of all disks, the most recent cluster may be an empty one that started by itself.
+            WarnOfOtherClusters(catalog.GetHistories(clusterId: null));
+        }
+
+        return RestoreAsync(target, point, directory, CheckAsync, cancellationToken);
+
+        async Task CheckAsync(SlotMap? map, long keyCount)
+        {
+            ThrowIfOtherShards(map);
+            if (point is not { Index: null, ClusterId: null }
+                || ShardBackups.Find(catalog.Location, catalog, point.Time, []) is not { Earlier: not [] } backups)
+            {
+                return;
+            }
+
+            // A wiped shard of commit d99d124e has backed up neither keys nor a map.
+            if (map is not null || (keyCount == 0 && await ReadOtherMapAsync(backups.Earlier[0]) is not null))
+            {
+                backups.CheckTimes();
+                await backups.CheckSuccessionAsync(map, ReadOtherMapAsync);
+            }
+        }
+
+        Task<SlotMap?> ReadOtherMapAsync(BackupHistory other) =>
+            ReadMapAsync(target, other, directory, cancellationToken);
     }
 
     private async Task<Restored> RestoreAsync(
         IBackupTarget target,
         RestorePoint point,
         string directory,
-        Action<SlotMap?>? check,
+        Func<SlotMap?, long, Task> check,
         CancellationToken cancellationToken)
     {
         var (result, keyCount, slots) = await RestoreDirectory.CreateAsync(directory, async store =>
         {
             using var progress = new BackupProgressReporter(Context, "restored");
             var restored = await new BackupRestorer(target, point, store, progress).RunAsync(cancellationToken);
-            check?.Invoke(store.State.LogTail.Catalog.Slots);
 
             // The count tells the operator at once whether the point lies before or after a flush.
-            return (restored, store.State.CountKeys(), store.State.LogTail.Catalog.Slots);
+            var count = store.State.CountKeys();
+            await check(store.State.LogTail.Catalog.Slots, count);
+            return (restored, count, store.State.LogTail.Catalog.Slots);
         });
 
         Context.WriteWarnings(result.Warnings);

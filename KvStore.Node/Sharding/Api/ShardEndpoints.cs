@@ -64,6 +64,7 @@ internal static class ShardEndpoints
             Settings = SharedSettings.Describe(options),
             Address = router.Options.Find(router.Options.Name)!.Entry,
             IsConverted = moves.Replica.Store.State.Visible.Catalog.AllowsSharding,
+            IsReplaced = map is { IsReplaced: true },
             Members = [.. map?.Shards ?? []],
             Bytes = moves.Replica.Store.State
                 .GetTotals([.. Enumerable.Range(0, DatabaseCatalog.DatabaseCount)]).SizeBytes,

@@ -31,6 +31,9 @@ public sealed record ShardInfo(
     /// <summary>Whether <c>kvstore shard convert</c> has let this cluster become the first shard.</summary>
     public bool IsConverted { get; init; }
 
+    /// <summary>Whether the shard has learned of its successor, and so will never serve again.</summary>
+    public bool IsReplaced { get; init; }
+
     /// <summary>
     /// By name, a phrase for the value of each of the leader's environment variables on which all shards must agree.
     /// Null from a leader of commit d99d124e.

@@ -9,63 +9,55 @@ namespace KvStore.Client;
 internal sealed class NewShardCheck(NodeClient nodes, IReadOnlyDictionary<string, Uri> urls)
 {
     /// <summary>Returns what is wrong with the first unsuitable shard, and what to do; null if all can join.</summary>
-    /// <param name="shards">The members, and the shards to add.</param>
+    /// <param name="shards">The members, and then the shards to add.</param>
     /// <param name="leaving">The names of those that are neither to stay nor to be added.</param>
     /// <param name="cancellationToken">Cancels the requests.</param>
-    /// <exception cref="NodeException">A shard does not answer.</exception>
+    /// <exception cref="NodeException">A shard does not answer, or the members are not known yet.</exception>
     public async Task<string?> FindProblemAsync(
         List<ShardInfo> shards, IReadOnlyCollection<string> leaving, CancellationToken cancellationToken)
     {
-        var members = shards.FindAll(shard => shard.Members.Contains(shard.Name));
-        if (members is [])
+        // A shard that was left behind by a restore, or removed while it was down, still takes itself for a member.
+        // So only the cluster's own list counts.
+        if (shards.Find(shard => !shard.IsReplaced && shard.Members.Contains(shard.Name)) is not { } cluster)
         {
             return null; // The cluster is starting.
         }
 
-        // A shard that was left behind by a restore, or declared lost, still takes itself for a member.
-        var owners = members.FindAll(shard => shard.Slots.Any(range => range.Shard == shard.Name));
-        var outdated = owners.Find(
-            shard => owners.Exists(other => other.Problem is null && !other.Members.Contains(shard.Name)));
+        var members = shards.FindAll(shard => cluster.Members.Contains(shard.Name));
+        var others = shards.Except(members).ToList();
+        if (others is not [] && cluster.Problem is not null)
+        {
+            throw new NodeException(cluster.Problem); // A restored list lacks the shards that were added later.
+        }
+
+        var outdated = others.Find(shard => HasSlots(shard, shard.Name))
+            ?? shards.Find(shard => shard.IsReplaced && !HasSlots(cluster, shard.Name));
         if (outdated is not null)
         {
             return $"{outdated.Name} has old data of this cluster. To add it, move its data directories away, and "
                 + $"start it empty. {outdated.Problem}".TrimEnd();
         }
 
-        var names = members.SelectMany(member => member.Members).Concat(leaving);
-        foreach (var added in shards.ExceptBy(names, shard => shard.Name))
+        foreach (var added in others.ExceptBy(leaving, shard => shard.Name))
         {
             if (added is { MapId: null, Keys: > 0 })
             {
                 return $"{added.Name} has keys. A new shard needs empty data directories.";
             }
 
-            var expected = await Task.WhenAll(members.Select(member => GetSettingsAsync(member, cancellationToken)));
-            var differences = Compare(await GetSettingsAsync(added, cancellationToken), expected).ToList();
-            if (differences is not [])
+            var expected = await Task.WhenAll(members.Select(ReadAsync));
+            if ((await ReadAsync(added)).FindMismatch(expected) is { } mismatch)
             {
-                return $"{added.Name} cannot be added. {string.Join(' ', differences)} "
-                    + "Restart its nodes with the cluster's settings, and try again.";
+                return $"{added.Name} cannot be added. {mismatch}";
             }
         }
 
         return null;
+
+        Task<ShardEnvironment> ReadAsync(ShardInfo shard) =>
+            ShardEnvironment.ReadAsync(nodes, urls[shard.Name], shard, cancellationToken);
     }
 
-    // The members themselves differ while a change is rolled out, so the value of any is accepted.
-    private static IEnumerable<string> Compare(List<Setting> added, List<Setting>[] members) =>
-        from own in added
-        join other in members.SelectMany(settings => settings) on own.Name equals other.Name into others
-        where others.Any() && others.All(other => other.Value != own.Value)
-        select $"{own.Name} is {own.Value} on {own.Shard}, but {others.First().Value} on {others.First().Shard}.";
-
-    private async Task<List<Setting>> GetSettingsAsync(ShardInfo shard, CancellationToken cancellationToken)
-    {
-        var locations = await nodes.GetLocationsAsync(urls[shard.Name], cancellationToken);
-        var backupUrl = locations.BackupUrl is { } folder ? $"'{folder[..^$"/{shard.Name}".Length]}'" : "unset";
-        var others = shard.Settings?.Select(setting => new Setting(shard.Name, setting.Key, setting.Value));
-        return [new(shard.Name, "BACKUP_URL", backupUrl), .. others ?? []];
-    }
-
-    private sealed record Setting(string Shard, string Name, string Value);
+    private static bool HasSlots(ShardInfo source, string shard) =>
+        source.MapId is not null && source.Slots.Any(range => range.Shard == shard);
 }

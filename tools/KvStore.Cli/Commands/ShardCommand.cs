@@ -71,12 +71,13 @@ internal sealed class ShardCommand : ClusterCommand
         var connections = new List<(string Shard, RespClient Client)>();
         try
         {
-            await ConnectAsync(connections, cancellationToken);
+            var shards = await ConnectAsync(connections, cancellationToken);
+            var variables = await CompareVariablesAsync(shards, cancellationToken);
             var command = _command is null ? null : Parsed.GetRequiredValue(_command);
             var replies = command is null
                 ? []
                 : connections.ConvertAll(connection => Execute(connection.Shard, connection.Client, command));
-            var differences = Compare(connections);
+            List<Difference> differences = [.. Compare(connections), .. variables];
             WriteResult(new Result(replies, differences), WriteText);
             var hasProblem = differences.Count > 0 || replies.Exists(reply => reply.IsError);
             return hasProblem ? ExitCode.ProblemsFound : ExitCode.Success;
@@ -157,20 +158,58 @@ internal sealed class ShardCommand : ClusterCommand
         }
     }
 
-    private async Task ConnectAsync(List<(string, RespClient)> connections, CancellationToken cancellationToken)
+    // A restored shard returns without any command that could have compared its environment.
+    private async Task<List<Difference>> CompareVariablesAsync(
+        List<(string Name, ClusterClient Client)> shards, CancellationToken cancellationToken)
+    {
+        var environments = new List<ShardEnvironment>();
+        foreach (var (name, client) in shards)
+        {
+            try
+            {
+                var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader().Address;
+                var info = await new ShardClient(client.Nodes).GetShardAsync(leader, cancellationToken);
+                environments.Add(await ShardEnvironment.ReadAsync(client.Nodes, leader, info, cancellationToken));
+                if (info.Settings is null)
+                {
+                    Context.WriteWarnings($"Until {name} is upgraded, BACKUP_URL is its only variable to be compared.");
+                }
+            }
+            catch (NodeException e)
+            {
+                Context.WriteWarnings($"The environment variables of {name} were not compared. {e.Message}");
+            }
+        }
+
+        var differences =
+            from environment in environments
+            from variable in environment.Variables
+            group (environment.Shard, variable.Value) by variable.Key into values
+            let variants = values.GroupBy(pair => pair.Value, pair => pair.Shard)
+                .Select(shardNames => new Variant(shardNames.Key, [.. shardNames]))
+                .ToList()
+            where variants.Count > 1
+            select new Difference($"variable {values.Key}", variants);
+        return [.. differences];
+    }
+
+    // Returns the shards that are not skipped.
+    private async Task<List<(string Name, ClusterClient Client)>> ConnectAsync(
+        List<(string, RespClient)> connections, CancellationToken cancellationToken)
     {
         var client = CreateClient();
         var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader();
         var shards = await FindShardsAsync(client, leader, cancellationToken)
             ?? throw new CliException("The cluster has no shards. Send the command with any Redis client.");
         var skipped = Parsed.GetValue(_skipped) ?? [];
-        if (shards.TrueForAll(shard => skipped.Contains(shard.Name)))
+        shards.RemoveAll(shard => skipped.Contains(shard.Name));
+        if (shards is [])
         {
-            throw new CliException("Nothing was sent, because --skip names every shard.");
+            throw new CliException("Nothing was sent, because --skip names every shard. Skip only those that are down.");
         }
 
         Context.WriteWarnings(skipped.Select(name => $"{name} is left out. When it is back, run the command again."));
-        foreach (var (name, shard) in shards.Where(shard => !skipped.Contains(shard.Name)))
+        foreach (var (name, shard) in shards)
         {
             try
             {
@@ -184,6 +223,8 @@ internal sealed class ShardCommand : ClusterCommand
                     e);
             }
         }
+
+        return shards;
     }
 
     private sealed record Result(List<ShardReply> Replies, List<Difference> Differences);

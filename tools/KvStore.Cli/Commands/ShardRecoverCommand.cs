@@ -34,8 +34,8 @@ internal sealed class ShardRecoverCommand : ClusterCommand
               kvstore shard recover shard2 --accept-data-loss
               kvstore shard recover shard2 --remove --accept-data-loss
             """;
-        ExitCodes[ExitCode.Success] = "Every slot has an owner.";
-        ExitCodes[ExitCode.Failure] = "Another shard is down, or this one is not lost.";
+        ExitCodes[ExitCode.Success] = "All slots are served.";
+        ExitCodes[ExitCode.Failure] = "Another shard does not serve, or this one is not lost or has other settings.";
         ExitCodes[ExitCode.ProblemsFound] = "The plan needs --accept-data-loss. Nothing was changed.";
         AddPositional(_names);
         AddOptions(_remove, _accept);
@@ -52,10 +52,16 @@ internal sealed class ShardRecoverCommand : ClusterCommand
         var plan = Plan(shards);
         if (FindUnfinished(shards, plan) is null)
         {
+            if (FindProblem(shards) is { } problem)
+            {
+                throw new CliException($"Nothing was changed, because every slot has an owner. {problem}");
+            }
+
             WriteResult(new Result([], IsDone: true), "Nothing was changed, because all slots are served.");
             return ExitCode.Success;
         }
 
+        await CheckReplacementsAsync(cluster.Nodes, shards, cancellationToken);
         var losses = ListLosses(plan);
         var warning = RestoreDirectory.DescribeFencing(string.Join(", ", Names));
         if (!Parsed.GetValue(_accept))
@@ -65,7 +71,8 @@ internal sealed class ShardRecoverCommand : ClusterCommand
             return ExitCode.ProblemsFound;
         }
 
-        for (var waited = Stopwatch.StartNew(); FindUnfinished(shards, plan) is { } unfinished;)
+        var waited = Stopwatch.StartNew();
+        while ((FindUnfinished(shards, plan) ?? FindProblem(shards)) is { } unfinished)
         {
             if (waited.Elapsed > Timeout)
             {
@@ -92,6 +99,28 @@ internal sealed class ShardRecoverCommand : ClusterCommand
     private static IEnumerable<string> Describe(List<Loss> losses, string verb) => losses
         .Select(loss => $"{loss.Shard} {verb} the slots {loss.Slots} without their keys, which no shard has.")
         .DefaultIfEmpty("No further slot is left without keys, but the last writes to the old nodes may be missing.");
+
+    private static string? FindProblem(List<Shard> shards) => shards
+        .Where(shard => shard.Info.Problem is not null)
+        .Select(shard => $"{shard.Map.Self} does not serve: {shard.Info.Problem}")
+        .FirstOrDefault();
+
+    // As with a new shard, one without the password or the backups would weaken the whole cluster.
+    private async Task CheckReplacementsAsync(NodeClient nodes, List<Shard> shards, CancellationToken cancellationToken)
+    {
+        var replacements = shards.FindAll(shard => !shard.Map.IsConfirmed && Names.Contains(shard.Map.Self));
+        foreach (var replacement in replacements)
+        {
+            var expected = await Task.WhenAll(shards.Except(replacements).Select(ReadAsync));
+            if ((await ReadAsync(replacement)).FindMismatch(expected) is { } mismatch)
+            {
+                throw new CliException($"The new {replacement.Map.Self} cannot take over. {mismatch}");
+            }
+        }
+
+        Task<ShardEnvironment> ReadAsync(Shard shard) =>
+            ShardEnvironment.ReadAsync(nodes, shard.Url, shard.Info, cancellationToken);
+    }
 
     private Dictionary<string, SlotSet> Plan(List<Shard> shards) => LostSlots.Divide(
         shards.ConvertAll(shard => shard.Map),

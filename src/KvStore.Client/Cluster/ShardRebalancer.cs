@@ -8,7 +8,7 @@ namespace KvStore.Client;
 /// another run does the rest.
 /// </remarks>
 /// <param name="client">Sends the requests, with the cluster secret.</param>
-/// <param name="shards">The primary endpoint of each shard by its name: all members, and those to add.</param>
+/// <param name="shards">The primary endpoint of each shard by its name: all members, and then those to add.</param>
 /// <param name="leaving">The names of the shards to remove. At least one other must remain.</param>
 public sealed class ShardRebalancer(
     ShardClient client, IReadOnlyDictionary<string, Uri> shards, IReadOnlyCollection<string> leaving)
@@ -90,7 +90,9 @@ public sealed class ShardRebalancer(
 
             if (infos.Sum(info => PlannedMove.ListSlots(info).Count) != SlotCount)
             {
-                throw new NodeException("Some slots belong to a shard that does not answer, or is not known here.");
+                throw new NodeException(
+                    "Some slots belong to a shard that does not answer, or is not known here. Run kvstore shard "
+                    + "rebalance when kvstore status shows that all shards serve.");
             }
 
             if (PlannedMove.Plan(infos, Remaining) is not [var next, ..] plan)
@@ -140,12 +142,12 @@ public sealed class ShardRebalancer(
             }
             catch (NodeException e) when (e.IsTransient)
             {
-                var message = $"{name} does not answer. {e.Message} If it is lost for good, run kvstore shard recover "
-                    + $"{name}.";
+                var message = $"{name} does not answer. {e.Message} Run the command again when it is up. If it is "
+                    + $"lost for good, run kvstore shard recover {name}.";
 
-                // A primary endpoint stays up through a failover, so there is nothing to wait for.
-                var isGone = e.InnerException is HttpRequestException && isPlanning && leaving.Contains(name);
-                throw isGone ? Refuse(message) : new NodeException(message, e);
+                // A primary endpoint holds a request through a failover, so this is an outage. That is a likely reason
+                // to remove a shard, and nothing has been changed yet.
+                throw isPlanning && leaving.Contains(name) ? Refuse(message) : new NodeException(message, e);
             }
 
             if (infos[^1].Name != name || infos.Select(info => info.MapId).OfType<string>().Distinct().Count() > 1)

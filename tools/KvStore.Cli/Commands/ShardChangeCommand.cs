@@ -145,7 +145,8 @@ internal sealed class ShardChangeCommand : ClusterCommand
             if (!shards.TryAdd(info.Name, url)
                 && (await client.GetShardAsync(shards[info.Name], cancellationToken)).ClusterId != info.ClusterId)
             {
-                throw new CliException($"The cluster already has a {info.Name}. Give the new nodes another SHARD.");
+                throw new CliException(
+                    $"The cluster already has a {info.Name}. Start the new nodes empty, with another SHARD.");
             }
         }
         catch (NodeException e) when (e.StatusCode == HttpStatusCode.NotFound)

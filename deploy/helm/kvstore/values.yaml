@@ -92,7 +92,8 @@ backup:
   intervalHours: 24
   retentionHours: 168
 
-# Starts a new cluster from a backup. A cluster that already has data is never changed.
+# Starts a new cluster from a backup. A cluster that already has data is never changed. Set shards to their number at
+# the restored point.
 restore:
   enabled: false
   # The default is backup.url.
@@ -100,7 +101,8 @@ restore:
   # The point to restore: a time such as "2026-03-01T09:30:00Z", or a log index. The default is the latest write.
   time: ""
   index: ""
-  # The ID of the cluster that wrote the backup. The default is the most recent one.
+  # The ID of the cluster that wrote the backup. The default is the most recent one. With shards, one ID for each,
+  # separated by commas, which --set needs escaped: --set 'restore.cluster=ID1\,ID2'.
   cluster: ""
   # The path of a snapshot file on a mounted volume, to restore in place of a backup.
   snapshotFile: ""

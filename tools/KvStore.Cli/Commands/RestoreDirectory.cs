@@ -17,8 +17,8 @@ internal static class RestoreDirectory
 
     /// <summary>Says how a shard that is restored by itself finds the others.</summary>
     public static string DescribeSingleShard(string shard) =>
-        $"This is only {shard}. Its SHARDS must list all shards, also those that were added after this point, or it "
-        + $"may go on without them and their keys. {DescribeFencing(shard)}";
+        $"This is only {shard}. To rejoin its cluster, its SHARDS must list all shards, also those that were added "
+        + $"after this point, or it may go on without them and their keys. {DescribeFencing(shard)}";
 
     public static Option<string> CreateOption() => new("--data")
     {

@@ -128,6 +128,26 @@ public sealed class ShardCommandAdviceTests : ShardDisasterTestBase
         Assert.Equal("$3 old", await Second.Primary.ExecuteAsync("GET a"));
     }
 
+    [Fact]
+    public async Task No_shard_is_admitted_while_a_member_does_not_serve()
+    {
+        await BackUpAsync();
+        await SwapDataAsync(Second, data: null);
+        var third = Create("shard3");
+        await Task.WhenAll(Second.RestartAsync(First, Second), third.StartAsync(First, Second, third));
+        await Second.WaitForProblemAsync("has started without its data");
+        var urls = new[] { First, Second, third }.ToDictionary(shard => shard.Name, shard => new Uri(shard.Url));
+
+        await Assert.ThrowsAsync<NodeException>(() => CallAsync(
+            client => new ShardRebalancer(client, urls, []) { OutageTimeout = TimeSpan.Zero }.RunAsync(default)));
+
+        Assert.DoesNotContain("shard3", (await First.GetMapAsync()).MemberNames);
+        await SwapDataAsync(Second, await RestoreAsync("shard2"));
+        await Second.RestartAsync(First, Second);
+        await RunAsync($"shard add {third.Url}");
+        Assert.Equal("$3 old", await third.Primary.ExecuteAsync("GET a"));
+    }
+
     // The chart's hook adds every shard that has pods.
     [Fact]
     public async Task Empty_nodes_that_were_removed_as_lost_are_added_once_they_are_wiped()
@@ -151,6 +171,7 @@ public sealed class ShardCommandAdviceTests : ShardDisasterTestBase
         var third = await AddThirdAsync();
         await third.Nodes.StopAllAsync();
         await StartRestoredAsync(data, First, Second);
+        await Second.WaitForAsync("GET a", "$3 old");
         var fourth = Create("shard4");
         await fourth.StartAsync(First, Second, fourth);
         await RunAsync($"shard add {fourth.Url}");

@@ -165,6 +165,14 @@ public sealed class ShardRebalancer(
     // Throws until all remaining shards know each other, and can take slots.
     private async Task AddMembersAsync(List<ShardInfo> infos, CancellationToken cancellationToken)
     {
+        // A restored member must hear from all others before it serves, and has no address for one that is added now.
+        var waiting = infos.Find(
+            info => info is { MapId: not null, Problem: not null } && PlannedMove.ListSlots(info).Count > 0);
+        if (waiting is not null)
+        {
+            throw new NodeException(waiting.Problem!);
+        }
+
         var remaining = infos.FindAll(info => !leaving.Contains(info.Name));
         var readyMembers = infos.Where(info =>
             info is { MapId: not null, Problem: null } && info.Members.Contains(info.Name));

@@ -205,7 +205,7 @@ internal sealed class ShardCommand : ClusterCommand
         shards.RemoveAll(shard => skipped.Contains(shard.Name));
         if (shards is [])
         {
-            throw new CliException("Nothing was sent, because --skip names every shard. Skip only those that are down.");
+            throw new CliException("Nothing was sent, because --skip names every shard. Skip fewer.");
         }
 
         Context.WriteWarnings(skipped.Select(name => $"{name} is left out. When it is back, run the command again."));

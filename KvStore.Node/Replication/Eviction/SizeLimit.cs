@@ -82,7 +82,8 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
         refusal = null;
 
         // A command such as RENAME or XACK can add a few bytes, and is not refused for that.
-        var isLimited = IsEnforced && txn.Growth is { HasAddedData: true } or { HasMovedKey: true };
+        var isLimited = IsEnforced
+            && txn.Growth is { HasAddedData: true } or { HasAllowOomData: true } or { HasMovedKey: true };
         var (growthBytes, largestKeyBytes) = isLimited ? txn.MeasureWrites(group) : default;
         var isImport = txn.Entry is { SlotChange: not SlotChange.None };
 
@@ -103,8 +104,7 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
         var excessBytes = totals.SizeBytes - group.MaxBytes;
         if (group.Policy.CountCandidates(totals) == 0)
         {
-            // As under the quota, the workers of a full queue must be able to work it off.
-            if (excessBytes > 0 && !(excessBytes <= SlackBytes && txn.ConsumesData))
+            if (excessBytes > 0 && excessBytes > GetOverdraftBytes(txn))
             {
                 refusal = Refuse(
                     $"No key can be evicted under {group.Policy.Name}, and {totals.SizeBytes} bytes do not fit",
@@ -146,6 +146,14 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
         HasWaiters = true;
         return false;
     }
+
+    // As under the quota, the workers of a full queue must be able to work it off, and allow-oom leaves them room.
+    private long GetOverdraftBytes(Transaction txn) => txn switch
+    {
+        { ConsumesData: true } => SlackBytes,
+        { Growth: { HasAllowOomData: true, HasAddedData: false } } => SlackBytes / 2,
+        _ => 0,
+    };
 
     private WriteResult.Rejected Refuse(string problem, string remedy)
     {

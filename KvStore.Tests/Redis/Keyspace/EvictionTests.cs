@@ -114,6 +114,20 @@ public sealed class EvictionTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_script_with_allow_oom_exceeds_the_limit_only_a_little()
+    {
+        const string Script = "EVAL \"#!lua flags=allow-oom\nreturn redis.call('SET', KEYS[1], ARGV[1])\" 1";
+        await _client.ExecuteAsync("CONFIG SET maxmemory 200kb maxmemory-policy noeviction");
+        var replies = await _client.ExecutePipelineAsync([.. Enumerable.Range(0, 250).Select(i => $"SET {i} {Value}")]);
+        Assert.StartsWith(OutOfMemory, replies[^1]);
+
+        replies = await _client.ExecutePipelineAsync([.. Enumerable.Range(0, 6).Select(i => $"{Script} k{i} {Value}")]);
+
+        Assert.Equal("+OK", replies[0]);
+        Assert.StartsWith(OutOfMemory, replies[^1]);
+    }
+
+    [Fact]
     public async Task Nothing_is_evicted_in_the_middle_of_a_script()
     {
         await _client.ExecuteAsync("SELECT 1");

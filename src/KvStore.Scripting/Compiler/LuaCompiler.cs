@@ -12,9 +12,12 @@ internal static class LuaCompiler
     public const string ScriptChunkName = "@user_script";
 
     private const int MemoryPerSourceByte = 16;
-    private const int MemoryPerOperator = 128; // # and % become several instructions each.
     private const int MemoryPerFunction = 4 << 10; // Even an empty one has the upvalues of those nested in it.
     private const int SourceBytesPerStep = 20;
+
+    // #, % and each target of an assignment, which "=" or "," follows, become up to ten instructions. With its line,
+    // each takes 8 bytes in the result, and up to 16 in the list from which that is copied.
+    private const int MemoryPerOperator = 256;
 
     // The size of a source predicts only its usual compile time. Up to this size, the worst case is short too.
     private const int MaxShortSourceBytes = 16 << 10;
@@ -26,18 +29,15 @@ internal static class LuaCompiler
     private const int MaxDeclaredLocals = short.MaxValue;
     private const int MaxConstantsOrFunctions = Instruction.MaxArgBx;
 
-    private static readonly TimeSpan CompileTimeout = TimeSpan.FromSeconds(30);
-    private static readonly TimeSpan CheckpointInterval = TimeSpan.FromMilliseconds(10);
-
     static LuaCompiler() => LuaInternals.DisablePools();
 
     /// <summary>Estimates the bytes that the compilation of a source needs at most.</summary>
     public static long EstimateMemory(ReadOnlySpan<byte> source) =>
-        EstimateMemory(source.Length, source.CountAny("#%"u8), source.Count("function"u8));
+        EstimateMemory(source.Length, source.CountAny("#%=,"u8), source.Count("function"u8));
 
     /// <inheritdoc cref="EstimateMemory(ReadOnlySpan{byte})"/>
     public static long EstimateMemory(ReadOnlySpan<char> source) =>
-        EstimateMemory(source.Length, source.CountAny("#%"), source.Count("function"));
+        EstimateMemory(source.Length, source.CountAny("#%=,"), source.Count("function"));
 
     /// <summary>Returns an error if compiling a source would not fit the transaction's read limit, or null.</summary>
     /// <param name="bytes">The result of <see cref="EstimateMemory(ReadOnlySpan{byte})"/>.</param>
@@ -67,8 +67,11 @@ internal static class LuaCompiler
     {
         if (source.Length > MaxShortSourceBytes)
         {
-            var checkpoint = txn.Budget.Checkpoint;
-            return Rewrite(ParseWithCheckpoints(source, chunkName, memory, checkpoint), checkpoint);
+            memory.ReservedBytes = EstimateMemory(source);
+            txn.Budget.Checkpoint?.Invoke();
+            var parsed = ParserThread.Run(
+                txn, memory, timeout => Parse(SourceTranslator.Translate(source), chunkName, timeout));
+            return Rewrite(parsed, txn.Budget.Checkpoint);
         }
 
         // A transaction can have many sources that take far longer than their size predicts.
@@ -99,46 +102,6 @@ internal static class LuaCompiler
         return chunk;
     }
 
-    // The parser cannot call the checkpoint, so it gets another thread while this one does.
-    private static Prototype ParseWithCheckpoints(
-        string source, string chunkName, ScriptMemory memory, Action? checkpoint)
-    {
-        memory.ReservedBytes = EstimateMemory(source);
-        checkpoint?.Invoke();
-        using var timeout = new CancellationTokenSource(CompileTimeout);
-        var allocatedBytes = 0L;
-        var parsing = Task.Factory.StartNew(
-            ParseAndMeasure, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
-        try
-        {
-            do
-            {
-                checkpoint?.Invoke();
-            }
-            while (Task.WaitAny([parsing], CheckpointInterval) < 0);
-
-            return parsing.GetAwaiter().GetResult();
-        }
-        catch
-        {
-            timeout.Cancel();
-            ((Task)parsing).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing).GetAwaiter().GetResult();
-            throw;
-        }
-        finally
-        {
-            memory.ReservedBytes = 0;
-            memory.AddAllocated(allocatedBytes);
-        }
-
-        Prototype ParseAndMeasure()
-        {
-            var parsed = Parse(SourceTranslator.Translate(source), chunkName, timeout.Token);
-            allocatedBytes = GC.GetAllocatedBytesForCurrentThread(); // The thread is new.
-            return parsed;
-        }
-    }
-
     private static long EstimateMemory(long length, long operatorCount, long functionCount) =>
         (length * MemoryPerSourceByte) + (operatorCount * MemoryPerOperator) + (functionCount * MemoryPerFunction);
 
@@ -155,7 +118,7 @@ internal static class LuaCompiler
         catch (Exception) when (timeout.IsCancellationRequested)
         {
             throw new ScriptLimitException(
-                $"ERR script exceeded the time limit of {CompileTimeout.TotalSeconds} s while compiling. "
+                $"ERR script exceeded the time limit of {ParserThread.Timeout.TotalSeconds} s while compiling. "
                 + "Nothing was changed.");
         }
         catch (Exception e) when (e is NullReferenceException or ArgumentException or IndexOutOfRangeException)

@@ -14,8 +14,6 @@ public sealed class ScriptAllocationTests : IDisposable
     private const int Length = 800_000;
     private const string FullArray = "local t = {} for i = 1, 2^15 do t[i] = i end local k = 2^15 + 1";
 
-    private static readonly byte[] LongValue = new byte[Length];
-
     // Each function gets each list of arguments. The string s is long, and starts and ends as given.
     private static readonly (string Start, string End, string Arguments)[] Calls =
     [
@@ -37,6 +35,7 @@ public sealed class ScriptAllocationTests : IDisposable
     ];
 
     private readonly CommandHarness _store = new();
+    private readonly byte[] _longValue = new byte[Length];
 
     public static TheoryData<string> Functions => [.. ListFunctions(BaseLibrary.Globals, prefix: "")];
 
@@ -58,6 +57,7 @@ public sealed class ScriptAllocationTests : IDisposable
     [InlineData(FullArray, "table.insert(t, 1)")]
     [InlineData(FullArray, "table.insert(t, 1, 1)")]
     [InlineData("local t = {} for i = 1, 7e3 do t[i] = i end", "for i = 1, 20 do _ = {unpack(t)} end")]
+    [InlineData("local t = {}", "for i = 3, 14 do t[2^i] = 1 end t[2^13 + 1] = 1 t[2^14 + 1] = 1")]
     [InlineData("", "_ = s .. s")]
     [InlineData("", "_ = _G[s]")]
     [InlineData("", "redis.call('get')")]
@@ -68,13 +68,13 @@ public sealed class ScriptAllocationTests : IDisposable
         AssertAllocatesLittle(setup, work);
 
     [Theory]
-    [InlineData("local s = ('x'):rep(3e6)")]
-    [InlineData("local t = {} for i = 1, 20 do t[i] = ARGV[1]:sub(2) end")]
+    [InlineData("local s = ('x'):rep(3e5)")]
+    [InlineData("local t = {} for i = 1, 160 do t[i] = ARGV[1]:sub(2) end")]
     public void A_script_with_much_memory_leaves_even_the_replication_loop(string source)
     {
         var txn = _store.BeginTransaction();
         var script = Script.GetOrCompile(Encoding.ASCII.GetBytes(source), txn);
-        var request = Arguments.Create("EVAL"u8.ToArray(), default, "0"u8.ToArray(), LongValue);
+        var request = Arguments.Create("EVAL"u8.ToArray(), default, "0"u8.ToArray(), new byte[100_000]);
         txn.Budget.MaxSteps = 1_000_000;
 
         Assert.Throws<ExecutionInterruptedException>(
@@ -100,6 +100,24 @@ public sealed class ScriptAllocationTests : IDisposable
         HandlerLimits.Run(((ScriptCommand)BuiltInCommands.Table.Find(request[0].Span)!).Handler, txn, request);
 
         Assert.InRange(peakBytes, 3_000_000, long.MaxValue);
+    }
+
+    [Theory]
+    [InlineData(2_000)]
+    [InlineData(50_000)]
+    public void A_shared_thread_converts_few_characters_between_two_charges(int length)
+    {
+        var txn = _store.BeginTransaction();
+        txn.Budget.MaxSteps = 1_000_000;
+        var state = LuaState.Create();
+        var function = LuaFactory.CreateFunction("new", call => call.Return(call.CreateString(new char[length])));
+        var context = new ScriptContext(txn, static (_, _, _) => 0, new ScriptMemory(txn));
+        context.Attach(state, new LuaTable());
+
+        LuaCall.GetResult(state.CallAsync(function, []));
+        ScriptContext.Detach();
+
+        Assert.InRange(context.InstructionsPerHook * length, length, 300_000);
     }
 
     [Fact]
@@ -179,7 +197,7 @@ public sealed class ScriptAllocationTests : IDisposable
         {
             if (!call.Is(0, "MARK"u8))
             {
-                return LongValue;
+                return _longValue;
             }
 
             var limitBytes = memory.Bytes + RoomBytes;

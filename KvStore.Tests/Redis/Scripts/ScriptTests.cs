@@ -121,6 +121,7 @@ public class ScriptTests : ScriptConformance
         },
         { "return {cmsgpack.unpack(cmsgpack.pack(-300, 'x', {1, 2}, 1.5 * 2))}", "*4 :-300 $1 x *2 :1 :2 :3" },
         { "return {struct.unpack('>I2c0', struct.pack('>I2c0', 3, 'abc'))}", "*2 $3 abc :6" },
+        { "return {struct.unpack('c3c0', '2.5abc')}", "*2 $2 ab :6" },
         { "return {struct.size('bi'), struct.size('!4bi'), struct.size('c3h')}", "*3 :5 :8 :5" },
         { "return {bit.band(0xff, 0x0f), bit.tohex(255, 4), bit.lshift(1, 31)}", "*3 :15 $4 00ff :-2147483648" },
         { "return redis.sha1hex('')", "$40 da39a3ee5e6b4b0d3255bfef95601890afd80709" },

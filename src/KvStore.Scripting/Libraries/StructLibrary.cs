@@ -89,13 +89,13 @@ internal static class StructLibrary
     // When unpacking, "c0" consumes the previous value as its length.
     private static int PopLength(LuaCall call, List<LuaValue> values)
     {
-        if (values.Count == 0 || !values[^1].TryRead<int>(out var length))
+        if (values.Count == 0 || call.ConvertToNumber(values[^1]) is not { } length)
         {
             throw call.Error("format 'c0' needs a previous size");
         }
 
         values.RemoveAt(values.Count - 1);
-        return length;
+        return (int)Math.Clamp(LuaConvert.ToInt64(length), int.MinValue, int.MaxValue);
     }
 
     /// <summary>Returns the length of the string at an offset, including its NUL.</summary>

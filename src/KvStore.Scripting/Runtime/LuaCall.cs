@@ -174,9 +174,11 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame, ScriptContex
         : AsNumber(index) ?? throw BadArgument(index, "number");
 
     /// <summary>Returns an argument as a number, or null if it is neither a number nor a numeric string.</summary>
-    public double? AsNumber(int index)
+    public double? AsNumber(int index) => ConvertToNumber(this[index]);
+
+    /// <summary>Charges and returns <see cref="LuaConvert.AsNumber"/> of a value.</summary>
+    public double? ConvertToNumber(LuaValue value)
     {
-        var value = this[index];
         if (value.Type == LuaValueType.String)
         {
             Context.Reserve(ChargeScan(value.Read<string>()).Length); // Hexadecimal digits are copied.

@@ -29,8 +29,11 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
 
     private const int MaxInstructionsPerHook = 500;
     private const int MaxCharactersPerHook = 32 << 20; // Hashing them takes some tens of milliseconds.
-    private const int MaxSharedCharactersPerHook = 4 << 20; // On a thread for which other clients wait.
     private const int MemoryBytesPerCharacter = 128; // Scanning so much of a table costs as much as one character.
+
+    // On a thread for which other clients wait. Arithmetic converts a hexadecimal string far more slowly than it is
+    // hashed. One instruction cannot be interrupted, so a longer string needs a dedicated thread.
+    private const int MaxSharedCharactersPerHook = 256 << 10;
 
     // For a library's top-level code, which only defines functions. Otherwise the caller sets the limits.
     private const int MaxLoadSteps = 1_000_000;
@@ -72,7 +75,9 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     private long _pendingNanoseconds;
     private LuaState? _state;
     private (int Start, int Length)[] _argumentRanges = [];
-    private int _instructionsPerHook = MaxInstructionsPerHook;
+
+    /// <summary>How many instructions the interpreter executes between two charges.</summary>
+    public int InstructionsPerHook { get; private set; } = MaxInstructionsPerHook;
 
     /// <summary>Messages from <c>PUBLISH</c>, which are delivered after the script has finished; or null.</summary>
     public List<Publication>? Publications { get; private set; }
@@ -123,15 +128,15 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
         _state = state;
         Globals = globals;
         _current = this;
-        state.SetHook(Hook, "", _instructionsPerHook);
+        state.SetHook(Hook, "", InstructionsPerHook);
     }
 
     /// <summary>Declares the length of a string that the script can use. A long one makes the hook run more.</summary>
     public void DeclareString(long length)
     {
-        if (length * _instructionsPerHook > _charactersPerHook)
+        if (length * InstructionsPerHook > _charactersPerHook)
         {
-            txn.Budget.RequireDedicatedThreadIfLarge(length);
+            txn.Budget.RequireDedicatedThreadIfLarge(length * (Limits.LargeBytes / MaxSharedCharactersPerHook));
             LimitInstructionsPerHook((int)Math.Max(_charactersPerHook / length, 1));
         }
     }
@@ -233,7 +238,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
         {
             memory.Measure(_state!, Globals);
             _isMeasurementScheduled = false;
-            _state!.SetHook(Hook, "", _instructionsPerHook);
+            _state!.SetHook(Hook, "", InstructionsPerHook);
         }
     }
 
@@ -296,15 +301,15 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
             CheckListLength(call.State.Stack.Count - call.State.GetCallStackFrames()[^2].Base);
         }
 
-        context.ChargeNanoseconds(context._instructionsPerHook * NanosecondsPerInstruction);
+        context.ChargeNanoseconds(context.InstructionsPerHook * NanosecondsPerInstruction);
         return call.Return();
     }
 
     private void LimitInstructionsPerHook(int count)
     {
-        if (count < _instructionsPerHook)
+        if (count < InstructionsPerHook)
         {
-            _instructionsPerHook = count;
+            InstructionsPerHook = count;
             _state?.SetHook(Hook, "", count);
         }
     }

@@ -11,8 +11,11 @@ namespace KvStore.Scripting;
 /// </remarks>
 internal static class TableGrowth
 {
-    /// <summary>The highest index that an instruction sets unchecked. Such an array has less than 1 MiB.</summary>
-    public const int MaxSmallIndex = 1 << 15;
+    /// <summary>
+    /// The highest index that an instruction sets unchecked. Such an array has 24 KiB, and every instruction between
+    /// two charges could allocate one.
+    /// </summary>
+    public const int MaxSmallIndex = 1 << 10;
 
     // Beyond either limit, Lua-CSharp puts an index into the hash part.
     private const int MaxArrayLength = 1 << 24;

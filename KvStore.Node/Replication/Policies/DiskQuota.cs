@@ -21,10 +21,6 @@ internal sealed class DiskQuota(
     // The default reserve has space for the WAL files and the log, and for a compaction, which can rewrite all data.
     private const long BaseReserveBytes = 128 * BytesPerMb;
 
-    // Taking a job from a list or a stream adds metadata, and finishing it removes as much. With this much room for
-    // the jobs in between, a queue can be drained however far the store is beyond its limit.
-    private const long MaxBorrowedMetadataBytes = BytesPerMb;
-
     private const string Remedy = "Reads and deletes still work.";
 
     private static readonly TimeSpan MeasurementInterval = TimeSpan.FromMilliseconds(250);
@@ -33,8 +29,7 @@ internal sealed class DiskQuota(
     private TimeSpan _nextMeasurementAt;
     private long _remeasureBelowBytes;
     private long _maxOverdrawnBytes; // The appended bytes at which the overdraft is used up too.
-    private long _workersOnlyBytes; // The last part of the overdraft, which allow-oom does not open.
-    private long _borrowedMetadataBytes;
+    private long _fullOverdraftBytes; // While none of it is used.
     private string? _shortage; // Why this node is full; null if it is not.
     private long _rejectionCount;
     private volatile QuotaStatus _status = new(UsedBytes: 0, LimitBytes: 0);
@@ -89,12 +84,8 @@ internal sealed class DiskQuota(
             OnMeasured(usage, now);
         }
 
-        var shortage = _shortage ?? DescribeQuorumShortage();
-        alarms.Set(AlarmKind.Quota, shortage);
-        if (shortage is null)
-        {
-            _borrowedMetadataBytes = 0;
-        }
+        alarms.Set(AlarmKind.Quota, _shortage ?? DescribeQuorumShortage());
+        store.State.LogTail.WritableBytes = GetHeadroomBytes() + GetOverdraftBytes();
     }
 
     /// <summary>On the leader, returns the size of the further entries that it and a quorum have space for.</summary>
@@ -107,30 +98,21 @@ internal sealed class DiskQuota(
 
     /// <summary>
     /// On the leader, decides whether a write that does not fit into <see cref="GetHeadroomBytes"/> is logged anyway.
-    /// Any client can make a write look like a worker's, so all growth has a bound.
+    /// Any client can make a write look like a worker's, so each kind of growth ends at a threshold of the measured
+    /// use. The more a kind helps to empty the store, the later it ends, so that the others cannot stop it.
     /// </summary>
     /// <param name="excessBytes">By how much its entry exceeds the headroom.</param>
-    public bool TryOverdraw(Transaction txn, long excessBytes)
+    public bool CanOverdraw(Transaction txn, long excessBytes)
     {
         var remainingBytes = GetOverdraftBytes() - excessBytes;
-        if (txn.MayGrowData)
+        return txn.GrowthKind switch
         {
-            return txn.ConsumesData ? remainingBytes > 0 : !txn.GrowsData && remainingBytes > _workersOnlyBytes;
-        }
-
-        var growthBytes = txn.MetadataGrowthBytes;
-        if (growthBytes > 0 && remainingBytes > 0)
-        {
-            return true;
-        }
-
-        if (_borrowedMetadataBytes + growthBytes > MaxBorrowedMetadataBytes)
-        {
-            return false;
-        }
-
-        _borrowedMetadataBytes = Math.Max(0, _borrowedMetadataBytes + growthBytes);
-        return true;
+            GrowthKind.None => true,
+            GrowthKind.Draining => remainingBytes > 0,
+            GrowthKind.Working => remainingBytes > _fullOverdraftBytes / 8,
+            GrowthKind.Tolerated => remainingBytes > _fullOverdraftBytes / 2,
+            _ => false,
+        };
     }
 
     /// <summary>Counts a write that does not fit into <see cref="GetHeadroomBytes"/>, and returns its result.</summary>
@@ -186,7 +168,7 @@ internal sealed class DiskQuota(
         var overdraftBytes = baseReserveBytes / 4;
         var diskOverdraftBytes = Math.Min(overdraftBytes, reserveBytes / 2) / DiskBytesPerEntryByte;
         var quotaOverdraftBytes = Math.Min(overdraftBytes, (options.QuotaBytes ?? long.MaxValue) / 4);
-        _workersOnlyBytes = Math.Min(diskOverdraftBytes, quotaOverdraftBytes) / 2;
+        _fullOverdraftBytes = Math.Min(diskOverdraftBytes, quotaOverdraftBytes);
         _maxOverdrawnBytes = raft.AppendedBytes + Math.Min(
             disk.HeadroomBytes + diskOverdraftBytes,
             options.QuotaBytes is null ? long.MaxValue : quota.HeadroomBytes + quotaOverdraftBytes);

@@ -332,7 +332,7 @@ internal sealed class Proposer(
             neededBytes += quota.ClientReserveBytes;
         }
 
-        if (neededBytes < headroomBytes || quota.TryOverdraw(txn, excessBytes: neededBytes - headroomBytes))
+        if (neededBytes < headroomBytes || quota.CanOverdraw(txn, excessBytes: neededBytes - headroomBytes))
         {
             headroomBytes -= bytes;
             return Verdict.Append.Instance;

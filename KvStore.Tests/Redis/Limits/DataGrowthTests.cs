@@ -1,3 +1,5 @@
+using KvStore.Storage;
+
 namespace KvStore.Tests.Redis;
 
 /// <summary>Tests which commands the quota applies to.</summary>
@@ -118,34 +120,30 @@ public sealed class DataGrowthTests : IDisposable
     }
 
     [Theory]
-    [InlineData("RENAME k longer", 1)]
-    [InlineData("EXPIRE k 10", 1)]
-    [InlineData("HEXPIRE h 10 FIELDS 1 a", 1)]
-    [InlineData("XREADGROUP GROUP g c STREAMS x >", 1)]
-    [InlineData("RENAME k j", 0)]
-    [InlineData("LMOVE l l LEFT RIGHT", 0)]
-    [InlineData("XCLAIM x g c 0 1-1", 0)]
-    [InlineData("LPOP l", 0)]
-    [InlineData("XTRIM x MAXLEN 1", 0)]
-    [InlineData("FLUSHALL", 0)]
-    [InlineData("DEL h", -1)]
-    [InlineData("XACK x g 1-1", -1)]
-    [InlineData("XGROUP DELCONSUMER x g c", -1)]
-    public void The_metadata_of_a_write_that_adds_no_data_is_measured(string command, int sign) =>
-        Assert.Equal(sign, Math.Sign(_store.Prepare(command.Split(' ')).MetadataGrowthBytes));
-
-    [Theory]
-    [InlineData(100, false)]
-    [InlineData(9_000, true)]
-    public void A_deleted_value_is_certain_to_make_room_only_for_a_short_one(int length, bool mayGrow)
-    {
-        _store.Run("SET", "k", new string('0', 10_000));
-
-        var txn = _store.Prepare("EVAL", $"redis.call('DEL', 'k') redis.call('SET', 'j', ('x'):rep({length}))", "0");
-
-        Assert.False(txn.GrowsData);
-        Assert.Equal(mayGrow, txn.MayGrowData);
-    }
+    [InlineData("DEL h", GrowthKind.None)]
+    [InlineData("FLUSHALL", GrowthKind.None)]
+    [InlineData("LPOP l", GrowthKind.None)]
+    [InlineData("LMOVE l l LEFT RIGHT", GrowthKind.None)]
+    [InlineData("MOVE k 1", GrowthKind.None)]
+    [InlineData("RENAME k count", GrowthKind.None)]
+    [InlineData("XCLAIM x g c 0 1-1", GrowthKind.None)]
+    [InlineData("XACK x g 1-1", GrowthKind.None)]
+    [InlineData("XTRIM x MAXLEN 1", GrowthKind.None)]
+    [InlineData("XGROUP DELCONSUMER x g c", GrowthKind.None)]
+    [InlineData("XGROUP DESTROY x g", GrowthKind.None)]
+    [InlineData("LMOVE l work LEFT RIGHT", GrowthKind.Draining)]
+    [InlineData("XREADGROUP GROUP g c STREAMS x >", GrowthKind.Draining)]
+    [InlineData("XCLAIM x g d 0 1-1", GrowthKind.Draining)]
+    [InlineData("EVAL \"redis.call('DEL', 'k') redis.call('SET', 'j', 1)\" 0", GrowthKind.Draining)]
+    [InlineData("EVAL \"redis.call('SET', 'j', 1, 'EX', 9)\" 0", GrowthKind.Working)]
+    [InlineData("RENAME k j", GrowthKind.Tolerated)]
+    [InlineData("EXPIRE k 10", GrowthKind.Tolerated)]
+    [InlineData("HEXPIRE h 10 FIELDS 1 a", GrowthKind.Tolerated)]
+    [InlineData("FCALL exempt 0", GrowthKind.Tolerated)]
+    [InlineData("EVAL \"redis.call('MOVE', 'h', 1) redis.call('RENAME', 'k', 'j')\" 0", GrowthKind.Tolerated)]
+    [InlineData("SET k v", GrowthKind.Ordinary)]
+    public void A_write_is_classified_by_what_it_stores(string command, GrowthKind kind) =>
+        Assert.Equal(kind, _store.Prepare(RedisClient.SplitArguments(command)).GrowthKind);
 
     public void Dispose() => _store.Dispose();
 

@@ -2,6 +2,7 @@ using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Execution;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
+using KvStore.Tests.Redis;
 using KvStore.Transport;
 
 namespace KvStore.Tests.Simulation;
@@ -49,6 +50,27 @@ public sealed class QuotaScenarioTests
 
         Assert.IsType<WriteResult.Success>(result);
         Assert.Equal(isLost, execution.HasLostReply);
+    }
+
+    [Fact]
+    public void The_more_a_write_helps_to_empty_the_store_the_later_it_is_refused()
+    {
+        SetVolumes(_cluster, Full);
+        var quota = _cluster.World.Leader!.Replica!.Quota;
+        using var store = new CommandHarness();
+        store.Run("RPUSH", "jobs", "a", "b");
+        const string Lock = "EVAL \"redis.call('SET', 'lock', 1, 'EX', 9)\" 0";
+        string[] commands = ["SET k v", "EXPIRE jobs 9", Lock, "LMOVE jobs worker LEFT LEFT", "LPOP jobs"];
+
+        var acceptedKilobytes = Array.ConvertAll(commands, command =>
+        {
+            var txn = store.Prepare(RedisClient.SplitArguments(command));
+            return Enumerable.Range(0, 100).Count(kilobytes => quota.CanOverdraw(txn, kilobytes << 10));
+        });
+
+        Assert.Equal(acceptedKilobytes.Distinct().Order(), acceptedKilobytes);
+        Assert.Equal(0, acceptedKilobytes[0]);
+        Assert.Equal(100, acceptedKilobytes[^1]);
     }
 
     [Fact]

@@ -3,17 +3,18 @@ using KvStore.Storage;
 namespace KvStore.Commands;
 
 /// <summary>
-/// Ends a delivery of stream entries when its reply is full. A consumer that asks for a whole backlog thus gets it in
-/// several replies, where an error would leave it stuck.
+/// Ends a delivery of stream entries when its reply is full, or the store has no space for more pending entries. A
+/// consumer that asks for a whole backlog thus gets it in several replies, where an error would leave it stuck.
 /// </summary>
 internal sealed class DeliveryQuota(Transaction txn, ReadOnlyMemory<byte> group, ReadOnlyMemory<byte> consumer)
 {
     private const int ItemsPerEntry = 4; // Besides its fields and values.
     private const int NameCopiesPerEntry = 4; // In the rows of the pending entries list, so that the writes fit too.
 
-    // The reply cannot wait for memory, so several consumers must have room at once.
-    private long _remainingBytes =
-        Math.Min(Limits.MaxRequestBytes, (txn.Caller as IDataCaller)?.ClientMemoryBytes / 8 ?? long.MaxValue);
+    // A delivery cannot wait for memory or space, so several consumers must have room at once.
+    private long _remainingBytes = Math.Min(
+        Limits.MaxRequestBytes,
+        Math.Min(txn.Source.WritableBytes, (txn.Caller as IDataCaller)?.ClientMemoryBytes ?? long.MaxValue) / 8);
 
     /// <summary>Whether the reply is full.</summary>
     public bool IsExhausted => _remainingBytes < 0;

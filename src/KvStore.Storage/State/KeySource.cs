@@ -22,6 +22,13 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     /// <inheritdoc cref="StateMachine.IsIndexing"/>
     public bool IsIndexing => state.IsIndexing;
 
+    /// <summary>Roughly the size of the further entries that the quota and its overdraft have space for.</summary>
+    public long WritableBytes
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    } = long.MaxValue;
+
     /// <summary>Whether there is a <see cref="BulkLoad"/> of any kind.</summary>
     internal bool IsBulkLoading => state.BulkLoad != BulkLoad.None;
 

@@ -8,12 +8,7 @@ public struct DataGrowth
 {
     private const int MaxLockBytes = 4 << 10;
 
-    // A long row may have been compressed to almost nothing, so deleting it is not certain to free more than this.
-    private const int MaxCertainRowBytes = 256;
-
     private long _elementGrowthBytes; // An upper bound, because the values of deleted elements are not read.
-    private long _uncertainBytes; // What the deleted and replaced rows have beyond MaxCertainRowBytes.
-    private long _elementMetadataBytes;
     private bool _hasDeletedElements;
 
     /// <summary>Whether the writes that are made now add data, like those of <c>SET</c> but not <c>LPOP</c>.</summary>
@@ -34,6 +29,12 @@ public struct DataGrowth
     /// <summary>Whether the transaction has run a script or a function.</summary>
     public bool HasRunScript { get; set; }
 
+    /// <summary>Whether a stream has got a consumer, or a consumer a pending entry.</summary>
+    internal bool HasAddedDelivery { get; set; }
+
+    /// <summary>Whether a field of a hash has got a TTL where it had none.</summary>
+    internal bool HasAddedFieldExpiry { get; set; }
+
     /// <summary>Notes a write to a key or an element.</summary>
     internal void CountWrite() => HasAddedData |= IsAddingData;
 
@@ -42,47 +43,43 @@ public struct DataGrowth
     {
         _elementGrowthBytes += isDeletion ? -bytes : bytes;
         _hasDeletedElements |= isDeletion && !IsAddingData;
-        CountRemovedRow(isDeletion ? bytes : 0);
     }
 
     /// <summary>Declares that a write replaces an element, so that only the difference counts as growth.</summary>
-    internal void CountReplacedElement(in Row row)
-    {
-        var bytes = ElementRow.PrefixBytes + row.Key.Length + row.Value.Length;
-        _elementGrowthBytes -= bytes;
-        CountRemovedRow(bytes);
-    }
-
-    /// <summary>Notes the size of a key or an element that is deleted or replaced.</summary>
-    internal void CountRemovedRow(int bytes) => _uncertainBytes += Math.Max(bytes - MaxCertainRowBytes, 0);
-
-    /// <summary>Counts rows of consumers, pending entries or field TTLs for <see cref="MeasureMetadata"/>.</summary>
-    /// <param name="rowCount">The number of added rows; negative for removed ones.</param>
-    /// <param name="nameBytes">The size of the names in each row.</param>
-    internal void CountMetadata(int rowCount, int nameBytes) =>
-        _elementMetadataBytes += rowCount * (KeySize.OverheadBytes + nameBytes);
+    internal void CountReplacedElement(in Row row) =>
+        _elementGrowthBytes -= ElementRow.PrefixBytes + row.Key.Length + row.Value.Length;
 
     /// <summary>Returns whether the writes have added data, and have not deleted more than that.</summary>
-    internal readonly bool IsPositive(in EntryBuilder writes) => HasAddedData && !FreesMoreThan(0, writes);
+    internal readonly bool IsPositive(in EntryBuilder writes) =>
+        HasAddedData && Classify(writes) is not (GrowthKind.None or GrowthKind.Draining);
 
-    /// <inheritdoc cref="Transaction.MayGrowData"/>
-    internal readonly bool MayBePositive(in EntryBuilder writes) =>
-        (HasAddedData || HasAllowOomData) && !FreesMoreThan(_uncertainBytes, writes);
-
-    /// <inheritdoc cref="Transaction.MetadataGrowthBytes"/>
-    internal readonly long MeasureMetadata(in EntryBuilder writes)
+    /// <inheritdoc cref="Transaction.GrowthKind"/>
+    internal readonly GrowthKind Classify(in EntryBuilder writes)
     {
-        var bytes = _elementMetadataBytes;
-        foreach (ref readonly var write in writes.Keys)
+        // Elements need no check here, because a change to a collection that survives always writes its key.
+        var (deletedKeys, _, growthBytes) = Measure(writes);
+        var endsWithDeletionsOnly = deletedKeys == writes.Keys.Length && (writes.DeletesAll || deletedKeys > 0);
+        var addsData = HasAddedData || HasAllowOomData;
+        var addsAnything = addsData || HasAddedDelivery || HasAddedFieldExpiry || AddsKeyNames(writes);
+        if (!addsAnything || (endsWithDeletionsOnly && !HasAddedCode))
         {
-            var addedRows = CountRows(KeySummary.Of(write.Row)) - CountRows(write.Replaced);
-            bytes += addedRows * (KeySize.OverheadBytes + write.Key.Length);
+            return GrowthKind.None;
         }
 
-        return bytes;
+        // A transaction that only overwrites does not qualify: its garbage could fill a disk before a compaction.
+        var deletesMoreThanItAdds = (_hasDeletedElements || deletedKeys > 0) && growthBytes < 0 && !HasAddedCode;
+        var takesJob = !addsData && (_hasDeletedElements || HasAddedDelivery);
+        if (deletesMoreThanItAdds || takesJob)
+        {
+            return GrowthKind.Draining;
+        }
 
-        // The expiry index repeats the name of a key.
-        static int CountRows(KeySummary key) => (key.Exists ? 1 : 0) + (key.NextExpiryMs > 0 ? 1 : 0);
+        if (IsConsuming(writes))
+        {
+            return GrowthKind.Working;
+        }
+
+        return HasAddedData ? GrowthKind.Ordinary : GrowthKind.Tolerated;
     }
 
     /// <summary>
@@ -92,15 +89,28 @@ public struct DataGrowth
     internal readonly bool IsConsuming(in EntryBuilder writes) =>
         _hasDeletedElements || (HasRunScript && Measure(writes) is { HasExpiry: true, GrowthBytes: <= MaxLockBytes });
 
-    private readonly bool FreesMoreThan(long bytes, in EntryBuilder writes)
+    // A deleted name makes up only for the same name in another database. Any other may compress less well.
+    private readonly bool AddsKeyNames(in EntryBuilder writes)
     {
-        // Elements need no check here, because a change to a collection that survives always writes its key.
-        var (deletedKeys, _, growthBytes) = Measure(writes);
-        var endsWithDeletionsOnly = deletedKeys == writes.Keys.Length && (writes.DeletesAll || deletedKeys > 0);
+        var addedRowsByName = HasMovedKey ? new Dictionary<ReadOnlyMemory<byte>, int>(KeyComparer.Instance) : null;
+        foreach (ref readonly var write in writes.Keys)
+        {
+            var addedRows = CountRows(KeySummary.Of(write.Row)) - CountRows(write.Replaced);
+            if (addedRowsByName is not null)
+            {
+                var name = StoredKey.Decode(write.Key);
+                addedRowsByName[name] = addedRowsByName.GetValueOrDefault(name) + addedRows;
+            }
+            else if (addedRows > 0)
+            {
+                return true;
+            }
+        }
 
-        // A transaction that only overwrites does not qualify: its garbage could fill a disk before a compaction.
-        var deletesMoreThanItAdds = (_hasDeletedElements || deletedKeys > 0) && -growthBytes > bytes;
-        return !HasAddedCode && (endsWithDeletionsOnly || deletesMoreThanItAdds);
+        return addedRowsByName is not null && addedRowsByName.Values.Any(static rows => rows > 0);
+
+        // The expiry index repeats the name of a key.
+        static int CountRows(KeySummary key) => (key.Exists ? 1 : 0) + (key.NextExpiryMs > 0 ? 1 : 0);
     }
 
     private readonly (int DeletedKeys, bool HasExpiry, long GrowthBytes) Measure(in EntryBuilder writes)

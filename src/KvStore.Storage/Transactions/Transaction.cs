@@ -143,17 +143,9 @@ public sealed class Transaction(KeySource source)
     /// </summary>
     public bool GrowsData => _growth.IsPositive(_writes);
 
-    /// <summary>
-    /// Whether the transaction has added data, even with <c>allow-oom</c>, and what it has deleted may have taken less
-    /// space than that, because it was compressed.
-    /// </summary>
-    public bool MayGrowData => _growth.MayBePositive(_writes);
-
-    /// <summary>
-    /// The growth of what even a command such as <c>RENAME</c> or <c>XREADGROUP</c> can add: names of keys, TTLs,
-    /// consumers and pending entries. It is negative if they shrink, and 0 for a step of a move between shards.
-    /// </summary>
-    public long MetadataGrowthBytes => SlotChange == SlotChange.None ? _growth.MeasureMetadata(_writes) : 0;
+    /// <summary>How the writes can grow the store. A step of a move between shards counts only its data.</summary>
+    public GrowthKind GrowthKind =>
+        SlotChange == SlotChange.None || GrowsData ? _growth.Classify(_writes) : GrowthKind.None;
 
     /// <summary>Whether the writes work off a queue, and so may exceed the quota by its overdraft.</summary>
     public bool ConsumesData => _growth.IsConsuming(_writes);
@@ -689,9 +681,7 @@ public sealed class Transaction(KeySource source)
 
         if (!_writes.TryOverwrite(row, ref _budget))
         {
-            var stored = ReadFromSource(row.Key.Span);
-            _growth.CountRemovedRow(stored.Value is { } value ? row.Key.Length + value.Length : 0);
-            _writes.Add(row, stored);
+            _writes.Add(row, ReadFromSource(row.Key.Span));
         }
 
         _keyspace?.OnWrite(row.Key, KeySummary.Of(row));

@@ -234,7 +234,7 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
                 Metadata.ExpiryIndexId = Transaction.CreateCollectionId();
             }
 
-            Transaction.Growth.CountMetadata(1, name.Length);
+            Transaction.Growth.HasAddedFieldExpiry |= oldMs == 0;
             ExpiryIndex.Put(FieldExpiryRow.CreateName(newMs, name), default, isNew: true);
             if (Metadata.NextFieldExpiryMs == 0 || newMs < Metadata.NextFieldExpiryMs)
             {
@@ -244,7 +244,6 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
 
         if (oldMs > 0)
         {
-            Transaction.Growth.CountMetadata(-1, name.Length);
             ExpiryIndex.Delete(FieldExpiryRow.CreateName(oldMs, name));
             if (oldMs == Metadata.NextFieldExpiryMs)
             {

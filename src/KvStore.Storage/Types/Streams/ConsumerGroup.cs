@@ -78,7 +78,7 @@ public sealed class ConsumerGroup(RedisStream stream, ReadOnlyMemory<byte> name,
         PutConsumer(consumer, new ConsumerState { SeenTimeMs = nowMs, ActiveTimeMs = activeTimeMs });
         if (previous is null)
         {
-            stream.Transaction.Growth.CountMetadata(1, Name.Length + consumer.Length);
+            stream.Transaction.Growth.HasAddedDelivery = true;
             stream.Transaction.Notify(KeyspaceEventFlags.Stream, "xgroup-createconsumer", Collection.Key);
         }
 
@@ -96,7 +96,6 @@ public sealed class ConsumerGroup(RedisStream stream, ReadOnlyMemory<byte> name,
         var pending = Pending.ScanConsumer(consumer).ToList();
         pending.ForEach(item => Pending.Remove(item.Id));
         Collection.RemoveRow(GetConsumerKey(consumer));
-        stream.Transaction.Growth.CountMetadata(-1, Name.Length + consumer.Length);
         return pending.Count;
     }
 

@@ -18,7 +18,6 @@ namespace KvStore.Storage;
 public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
 {
     private const int BackfillBatchBytes = 1 << 20;
-    private const int MaxRowsPerItem = 3; // Its own, and one in each index.
 
     // Without the time index, each pass over the list finds a batch of the oldest items. The batches grow, because most
     // reads need few items, and the largest holds more than fit into a reply.
@@ -105,13 +104,14 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
     public void Put(StreamId id, PendingEntry entry)
     {
         Backfill();
-        if (Find(id) is { } previous)
+        var previous = Find(id);
+        if (previous is not null)
         {
             RemoveFromIndexes(id, previous);
         }
 
         AddToIndexes(id, entry);
-        stream.Transaction.Growth.CountMetadata(MaxRowsPerItem, group.Name.Length + entry.Consumer.Length);
+        stream.Transaction.Growth.HasAddedDelivery |= previous?.Consumer != entry.Consumer;
         stream.Collection.PutRow(StreamRow.CreateKey(_prefix, id), entry.ToByteArray());
     }
 
@@ -223,7 +223,6 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
 
     private void RemoveFromIndexes(StreamId id, PendingEntry entry)
     {
-        stream.Transaction.Growth.CountMetadata(-MaxRowsPerItem, group.Name.Length + entry.Consumer.Length);
         stream.Collection.RemoveRow(StreamRow.CreateKey(GetConsumerPrefix(entry.Consumer.Span), id));
         if (group.State.HasTimeIndex)
         {

@@ -394,6 +394,7 @@ public enum InjectedBug
 
     /// <summary>A restore of all shards starts no generation, so a shard that it left behind can win later.</summary>
     [Mutation("Generations = [[BUG ? map.Generations : ]]survey.Survivor?.Generations")]
+    [Mutation("var epoch = [[(BUG && !own.IsConfirmed) || ]]own.HasInitialSlots")]
     RestoreKeepsGeneration,
 
     /// <summary>A shard goes on serving beside those of a later generation.</summary>

@@ -19,6 +19,16 @@ internal sealed class DisasterOperator(
     private readonly HashSet<string> _awaited = []; // The names whose replacements are being prepared.
     private readonly bool _isConverted = world.OneIn(3); // The SHARDS of shard1 then names no other shard.
     private int _remainingDisasters = world.Pick(1, 2, 3, 6);
+    private Opening _opening = world.OneIn(3) ? world.Pick(Opening.LostSource, Opening.AbandonedShard) : Opening.None;
+
+    // Sequences that chance alone would need thousands of seeds for. The random disasters follow them.
+    private enum Opening
+    {
+        None,
+        LostSource,
+        AbandonedShard,
+        Running,
+    }
 
     /// <summary>The shards that the operator has not given up.</summary>
     public List<SimulatedShard> Current => shards.FindAll(shard => shard.RetiredAt is null);
@@ -27,7 +37,7 @@ internal sealed class DisasterOperator(
 
     public void CreateCluster()
     {
-        var names = Names[..(_isConverted ? 1 : world.Pick(2, 2, 3))];
+        var names = Names[..(_isConverted ? 1 : _opening == Opening.AbandonedShard ? 2 : world.Pick(2, 2, 3))];
         Array.ForEach(names, name => Create(ReadOptions(name, names, _isConverted ? "0-16383" : ""), backup: null));
     }
 
@@ -114,9 +124,35 @@ internal sealed class DisasterOperator(
         }
 
         world.Time.Schedule(world.PickDuration(maxMs: 30), () => BackUp(shard));
+        TryStartOpening(shard, after!);
         if (world.OneIn(after?.Move is { IsHandover: true } ? 5 : 40))
         {
             world.Time.Schedule(world.PickDuration(maxMs: 30), () => CauseDisaster(Pick(Current)));
+        }
+    }
+
+    private void TryStartOpening(SimulatedShard shard, SlotMap map)
+    {
+        if (_opening == Opening.LostSource && map.Move is { Phase: MovePhase.HandedOver })
+        {
+            _awaited.Add(shard.Name);
+            Run(TimeSpan.Zero, () => Retire(shard), () => Replace(shard.Name));
+        }
+        else if (_opening == Opening.AbandonedShard && map.OwnIncarnation?.Incarnation > 0 && map.HasSlots(shard.Name))
+        {
+            Run(TimeSpan.FromSeconds(1), () => RestoreAll(_backups[0]), () => RestoreAll(_backups[^1]));
+        }
+
+        // The pause outlasts every answer of the lost shards.
+        void Run(TimeSpan delay, Action first, Action second)
+        {
+            _opening = Opening.Running;
+            world.Time.Schedule(delay, first);
+            world.Time.Schedule(TimeSpan.FromSeconds(14), () =>
+            {
+                _opening = Opening.None;
+                second();
+            });
         }
     }
 
@@ -131,7 +167,7 @@ internal sealed class DisasterOperator(
     private void AddShard()
     {
         var name = Names.Except(ListedNames).FirstOrDefault();
-        if (name is not null && Current.TrueForAll(shard => shard.IsConfirmed))
+        if (name is not null && _opening != Opening.Running && Current.TrueForAll(shard => shard.IsConfirmed))
         {
             Create(ReadOptions(name, ListedNames), backup: null);
         }
@@ -139,8 +175,9 @@ internal sealed class DisasterOperator(
 
     private void LetOneReturn()
     {
-        if (shards.Except(Current).ToList() is [_, ..] retired && Pick(retired) is var shard)
+        if (_opening != Opening.Running && shards.Except(Current).ToList() is [_, ..] retired)
         {
+            var shard = Pick(retired);
             world.Trace($"{shard} returns");
             world.Count("old shard returns");
             shard.Start();
@@ -158,14 +195,14 @@ internal sealed class DisasterOperator(
 
     private void CauseDisaster(SimulatedShard victim)
     {
-        if (world.AreFaultsOver || _remainingDisasters-- <= 0)
+        if (world.AreFaultsOver || _opening != Opening.None || _remainingDisasters-- <= 0)
         {
             return;
         }
 
         if (world.OneIn(3) || !Current.Exists(shard => shard != victim && shard.IsConfirmed))
         {
-            RestoreAll();
+            RestoreAll(world.OneIn(2) ? _backups[^1] : Pick(_backups));
             return;
         }
 
@@ -193,10 +230,9 @@ internal sealed class DisasterOperator(
         Create(ReadOptions(name, _isConverted && name == Names[0] ? [] : ListedNames), backup);
     }
 
-    private void RestoreAll()
+    private void RestoreAll(Backup point)
     {
         world.Count("all shards restored");
-        var point = world.OneIn(2) ? _backups[^1] : Pick(_backups);
         var chosen = Names.Select(name => FindBackup(name, point.Time + world.PickDuration(world.Pick(1, 2_000))))
             .OfType<Backup>()
             .Where(backup => !(backup.Shard.RetiredAt < point.Time) || world.OneIn(2))

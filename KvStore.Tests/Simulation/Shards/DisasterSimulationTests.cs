@@ -10,7 +10,7 @@ public sealed class DisasterSimulationTests
         [InjectedBug.RestoreKeepsGeneration] = ("^Durability: .* reverts slot", 1),
         [InjectedBug.IgnoresGeneration] = ("^Single Owner: .* knows its successor", 1),
         [InjectedBug.IgnoresIncarnation] = ("^Single Owner: .* knows its successor", 1),
-        [InjectedBug.EmptyShardClaimsAll] = ("^Single Owner: both", 1),
+        [InjectedBug.EmptyShardClaimsAll] = ("^(Single Owner: both|Durability: shard1.* empty)", 1),
         [InjectedBug.SuccessorAnswersPull] = ("^Durability: .* deletes the only copy", 1),
         [InjectedBug.ServesEmptySlots] = ("^Durability: .* without the operator's consent", 1),
     };

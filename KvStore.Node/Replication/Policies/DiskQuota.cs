@@ -30,6 +30,7 @@ internal sealed class DiskQuota(
     private long _remeasureBelowBytes;
     private long _maxOverdrawnBytes; // The appended bytes at which the overdraft is used up too.
     private long _fullOverdraftBytes; // While none of it is used.
+    private long _maxDrainingBytes; // The size of an entry that would take half of the free disk.
     private string? _shortage; // Why this node is full; null if it is not.
     private long _rejectionCount;
     private volatile QuotaStatus _status = new(UsedBytes: 0, LimitBytes: 0);
@@ -105,10 +106,13 @@ internal sealed class DiskQuota(
     public bool CanOverdraw(Transaction txn, long excessBytes)
     {
         var remainingBytes = GetOverdraftBytes() - excessBytes;
+
+        // A job or a batch of deletes can be larger than the whole overdraft, so one such entry may end beyond it.
+        var toleranceBytes = txn.Entry is { DataBytes: var bytes } && bytes <= _maxDrainingBytes ? bytes : 0;
         return txn.GrowthKind switch
         {
             GrowthKind.None => true,
-            GrowthKind.Draining => remainingBytes > 0,
+            GrowthKind.Draining => remainingBytes + toleranceBytes > 0,
             GrowthKind.Working => remainingBytes > _fullOverdraftBytes / 8,
             GrowthKind.Tolerated => remainingBytes > _fullOverdraftBytes / 2,
             _ => false,
@@ -168,10 +172,13 @@ internal sealed class DiskQuota(
         var overdraftBytes = baseReserveBytes / 4;
         var diskOverdraftBytes = Math.Min(overdraftBytes, reserveBytes / 2) / DiskBytesPerEntryByte;
         var quotaOverdraftBytes = Math.Min(overdraftBytes, (options.QuotaBytes ?? long.MaxValue) / 4);
-        _fullOverdraftBytes = Math.Min(diskOverdraftBytes, quotaOverdraftBytes);
-        _maxOverdrawnBytes = raft.AppendedBytes + Math.Min(
-            disk.HeadroomBytes + diskOverdraftBytes,
-            options.QuotaBytes is null ? long.MaxValue : quota.HeadroomBytes + quotaOverdraftBytes);
+        var diskEndBytes = disk.HeadroomBytes + diskOverdraftBytes;
+        var quotaEndBytes = options.QuotaBytes is null ? long.MaxValue : quota.HeadroomBytes + quotaOverdraftBytes;
+        _fullOverdraftBytes = Math.Min(
+            quotaEndBytes < diskEndBytes ? overdraftBytes / DiskBytesPerEntryByte : diskOverdraftBytes,
+            quotaOverdraftBytes);
+        _maxOverdrawnBytes = raft.AppendedBytes + Math.Min(diskEndBytes, quotaEndBytes);
+        _maxDrainingBytes = usage.AvailableBytes / 2 / DiskBytesPerEntryByte;
 
         var diskLimitBytes = usedBytes + Math.Clamp(spareBytes, 0, long.MaxValue - usedBytes);
         _status = new QuotaStatus(usedBytes, Math.Min(diskLimitBytes, options.QuotaBytes ?? long.MaxValue));

@@ -327,7 +327,7 @@ internal sealed class Proposer(
 
         // A large write in progress has a claim to its space until it is applied.
         var neededBytes = bytes + (_largeWrites.Run?.TotalBytes ?? 0L);
-        if (txn is { Entry.SlotChange: SlotChange.Rows, Catalog.Slots.Move.Phase: MovePhase.Importing })
+        if (txn is { Entry.SlotChange: SlotChange.Rows, Source.Catalog.Slots.Move.Phase: MovePhase.Importing })
         {
             neededBytes += quota.ClientReserveBytes;
         }

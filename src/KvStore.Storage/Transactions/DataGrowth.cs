@@ -67,7 +67,8 @@ public struct DataGrowth
         }
 
         // A transaction that only overwrites does not qualify: its garbage could fill a disk before a compaction.
-        var deletesMoreThanItAdds = (_hasDeletedElements || deletedKeys > 0) && growthBytes < 0 && !HasAddedCode;
+        var deletesMoreThanItAdds =
+            addsData && (_hasDeletedElements || deletedKeys > 0) && growthBytes < 0 && !HasAddedCode;
         var takesJob = !addsData && (_hasDeletedElements || HasAddedDelivery);
         if (deletesMoreThanItAdds || takesJob)
         {

@@ -257,11 +257,11 @@ internal sealed class BackupRestoreCommand : BackupCommand
     {
         backups.CheckTimes();
         var restored = await RestoreAsync(target, backups.Point, directory, CheckAsync, cancellationToken);
-        if (backups is { IsChosen: false, Earlier: not [] })
+        if (backups is { IsChosen: false, All.Count: > 1 })
         {
             Context.WriteWarnings(
-                $"{backups.Name} has backups of {backups.All.Count} clusters. Using the one that began last. 'kvstore "
-                + "backup list' shows the others, and --cluster chooses one.");
+                $"{backups.Name} has backups of {backups.All.Count} clusters. Using {backups.History.ClusterId}. "
+                + "'kvstore backup list' shows the others, and --cluster chooses one.");
         }
 
         if (backups is { IsAfterEnd: true, Time: { } time })

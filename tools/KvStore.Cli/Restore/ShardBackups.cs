@@ -14,7 +14,8 @@ internal sealed record ShardBackups(
     string Name, BackupHistory History, bool IsChosen, IReadOnlyList<BackupHistory> All, DateTimeOffset? Time)
 {
     public const string ClusterIdsHint =
-        @"--cluster takes one ID for each shard, as in ID1,ID2. With Helm, use --set 'restore.cluster=ID1\,ID2'.";
+        @"--cluster takes one ID for each shard, as in ID1,ID2. With Helm, use --set 'restore.cluster=ID1\,ID2'. "
+        + "If you restore all shards, first uninstall the new release, and delete its volumes.";
 
     /// <summary>The histories that began before <see cref="History"/>.</summary>
     public List<BackupHistory> Earlier => [.. All.TakeWhile(history => history != History)];
@@ -81,12 +82,25 @@ internal sealed record ShardBackups(
         // Within a generation, the other shards have accepted the successor. Any rehearsal can start a new one.
         foreach (var rival in Earlier.Where(other => GetEndMs(other) >= GetStartMs(History)))
         {
-            if (await readMap(rival) is not { } other
+            if (await TryReadMapAsync(rival) is not { } other
                 || other.Id != map.Id
                 || !map.HasGenerationOf(other)
                 || !map.Supersedes(other))
             {
                 throw AskForChoice(DescribeOverlap(rival));
+            }
+        }
+
+        // The other history may be damaged, or too large to fit beside this one.
+        async Task<SlotMap?> TryReadMapAsync(BackupHistory history)
+        {
+            try
+            {
+                return await readMap(history);
+            }
+            catch (Exception e) when (e is BackupException or StorageException or IOException)
+            {
+                return null;
             }
         }
     }

@@ -11,7 +11,7 @@ fi
 # If this takes too long, the upgrade fails with all pods in place. The move goes on, and the next upgrade continues.
 if [[ -n ${SHARD_URLS:-} ]] && ((installed_shards > SHARD_COUNT)); then
   mapfile -t surplus < <(seq --format 'shard%.0f' $((SHARD_COUNT + 1)) "$installed_shards")
-  kvstore shard remove "${surplus[@]}"
+  kvstore shard remove "${surplus[@]}" --timeout 30 # That outlasts a failover.
 fi
 if [[ $INSTALLED_REPLICAS != "$REPLICAS" ]]; then
   exec kvstore member sync --skip-catch-up --max-time 120 "$@"

@@ -392,7 +392,7 @@ public enum InjectedBug
     [Mutation("response.TimeMs = context.Replica.NowMs[[ - (BUG ? 60_000 : 0)]];")]
     WrongTimeShift,
 
-    /// <summary>A restore of all shards starts no generation, so a shard that it left behind can win later.</summary>
+    /// <summary>A restore starts neither a generation nor an epoch, so a shard left behind can win later.</summary>
     [Mutation("Generations = [[BUG ? map.Generations : ]]survey.Survivor?.Generations")]
     [Mutation("var epoch = [[(BUG && !own.IsConfirmed) || ]]own.HasInitialSlots")]
     RestoreKeepsGeneration,

@@ -51,6 +51,15 @@ internal sealed class DisasterOperator(
         Repeat(maxGapMs: 40_000, () => CauseDisaster(Pick(Current)));
         Repeat(maxGapMs: 40_000, LetOneReturn);
         FollowAdvice();
+        world.Time.Schedule(SimulationPlan.FaultPhaseDuration * 2 / 3, () =>
+        {
+            // It is too late for the opening to end within the fault phase.
+            if (_opening is not (Opening.None or Opening.Running))
+            {
+                _opening = Opening.None;
+                CauseDisaster(Pick(Current));
+            }
+        });
     }
 
     /// <summary>Starts every shard that has been given up, with the addresses of the current ones.</summary>

@@ -7,11 +7,11 @@ public sealed class DisasterSimulationTests
     /// <summary>The bugs of recovery, each with what the oracle reports, and a seed that shows it.</summary>
     internal static readonly Dictionary<InjectedBug, (string Pattern, int Seed)> Violations = new()
     {
-        [InjectedBug.RestoreKeepsGeneration] = ("^Durability: .* reverts slot", 1),
+        [InjectedBug.RestoreKeepsGeneration] = ("^Durability: .* reverts slot", 42),
         [InjectedBug.IgnoresGeneration] = ("^Single Owner: .* knows its successor", 1),
         [InjectedBug.IgnoresIncarnation] = ("^Single Owner: .* knows its successor", 1),
-        [InjectedBug.EmptyShardClaimsAll] = ("^(Single Owner: both|Durability: shard1.* empty)", 1),
-        [InjectedBug.SuccessorAnswersPull] = ("^Durability: .* deletes the only copy", 1),
+        [InjectedBug.EmptyShardClaimsAll] = ("^(Single Owner: both|Durability: shard1.* empty)", 14),
+        [InjectedBug.SuccessorAnswersPull] = ("^Durability: .* deletes the only copy", 9),
         [InjectedBug.ServesEmptySlots] = ("^Durability: .* without the operator's consent", 1),
     };
 

@@ -29,11 +29,13 @@ internal sealed partial class ShardMonitor(
     // A shard calls after each of its checks, which can wait for a poll to time out.
     private static readonly TimeSpan CallLifetime = 3 * PollInterval;
 
+    private readonly HashSet<string> _compared = []; // The shards whose slots have agreed with this node's map.
+
     private volatile ShardPoll[] _polls =
         [.. router.Options.Shards.Select(shard => new ShardPoll(shard, Info: null, "It has not been asked yet."))];
 
     private volatile Call? _call;
-    private bool _mayBeRolledBack = true;
+    private bool _seemsRolledBack;
     private HashSet<string> _logged = [];
 
     /// <summary>The last poll of each shard, in the order of their addresses. Thread-safe.</summary>
@@ -93,7 +95,7 @@ internal sealed partial class ShardMonitor(
 
     private TimeSpan GetPollInterval() => context.Replica.Status switch
     {
-        _ when _mayBeRolledBack => StartupPollInterval,
+        _ when _seemsRolledBack => StartupPollInterval,
         { IsLeader: true } when router.Map is null || _polls.Any(IsJoining) => StartupPollInterval,
         { IsLeader: false, HasLeader: true } when router.Problem is null => FollowerPollInterval,
         _ => PollInterval,
@@ -230,11 +232,17 @@ internal sealed partial class ShardMonitor(
     // A running follower can merely be behind its leader, but one that starts may have old data like all of its peers.
     private string? FindRollback()
     {
-        var owner = IsLeader || _mayBeRolledBack
-            ? Array.Find(_polls, poll =>
-                poll.Relation == ShardRelation.Current && context.LatestMap?.IsOutdatedBy(poll.Map!) == true)
-            : null;
-        _mayBeRolledBack = owner is not null;
+        ShardPoll? owner = null;
+        foreach (var poll in _polls.Where(poll => poll.Relation == ShardRelation.Current))
+        {
+            if ((_compared.Add(poll.Address.Name) || IsLeader) && context.LatestMap?.IsOutdatedBy(poll.Map!) == true)
+            {
+                _compared.Remove(poll.Address.Name);
+                owner = poll;
+            }
+        }
+
+        _seemsRolledBack = owner is not null;
         return owner is null
             ? null
             : $"This data of {context.Shard} is from before it gave slots to {owner.Address.Name}. If that lasts, and "

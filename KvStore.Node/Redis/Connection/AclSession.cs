@@ -167,7 +167,10 @@ internal sealed class AclSession(RedisConnection connection)
         {
             Membership = membership;
             _wasOutOfSync = isOutOfSync;
-            _ = _users.Current;
+            if (IsValidIn(_users.Current) && membership == ShardMembership.Member)
+            {
+                HasUncheckedSubscription = false;
+            }
         }
 
         RetryAdmission();

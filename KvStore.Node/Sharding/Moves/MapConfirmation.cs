@@ -25,7 +25,8 @@ internal sealed class MapConfirmation(MoveContext context)
             return;
         }
 
-        if (map.AcceptedLoss is not null && context.Replica.NowMs > map.AcceptedAtMs + ConsentLifetimeMs)
+        if (map is { IsConfirmed: false, AcceptedLoss: not null }
+            && context.Replica.NowMs > map.AcceptedAtMs + ConsentLifetimeMs)
         {
             await CommitAsync(map, map with { AcceptedLoss = null });
             return;

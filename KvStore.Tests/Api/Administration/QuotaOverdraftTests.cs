@@ -55,19 +55,6 @@ public sealed class QuotaOverdraftTests : IAsyncLifetime
         await RetryAsync(redis, Expand(Work, number: 0));
     }
 
-    [Fact]
-    public async Task A_job_that_is_larger_than_the_overdraft_can_be_taken()
-    {
-        using var redis = await _cluster.Leader.ConnectRedisAsync();
-        const string Job = "local t = {} for i = 1, 200000 do t[i] = math.random(1e5) end";
-        await RetryAsync(redis, $"EVAL \"{Job} return redis.call('LPUSH', 'list', table.concat(t))\" 0");
-        await RepeatUntilRefusedAsync("SET fillerNUMBER TEXT");
-
-        await RetryAsync(redis, "LMOVE list worker LEFT LEFT");
-
-        Assert.Equal(":1", await redis.ExecuteAsync("DEL worker"));
-    }
-
     [Theory]
     [InlineData("RENAME NUMBER ZEROS", "RENAME ZEROS TEXT")]
     [InlineData(

@@ -52,6 +52,23 @@ public sealed class QuotaScenarioTests
         Assert.Equal(isLost, execution.HasLostReply);
     }
 
+    [Theory]
+    [InlineData(0, true)]
+    [InlineData(-250_000, false)]
+    public void A_job_larger_than_the_overdraft_is_taken_while_any_of_that_is_left(int spareBytes, bool isAccepted)
+    {
+        SetVolumes(_cluster, SimulatedVolume.Large.Fill(spareBytes));
+        var quota = _cluster.World.Leader!.Replica!.Quota;
+        using var store = new CommandHarness();
+        store.Run("RPUSH", "jobs", new string('x', (int)quota.GetOverdraftBytes() + 1), "next");
+
+        var txn = store.Prepare("LMOVE", "jobs", "worker", "LEFT", "LEFT");
+        txn.CreateEntry();
+
+        Assert.InRange(txn.Entry!.DataBytes, quota.GetOverdraftBytes() + 1, long.MaxValue);
+        Assert.Equal(isAccepted, quota.CanOverdraw(txn, excessBytes: txn.Entry.DataBytes));
+    }
+
     [Fact]
     public void The_more_a_write_helps_to_empty_the_store_the_later_it_is_refused()
     {

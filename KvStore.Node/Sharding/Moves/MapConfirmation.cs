@@ -74,8 +74,8 @@ internal sealed class MapConfirmation(MoveContext context)
     {
         if (!survey.Cluster.MemberNames.Contains(map.Self))
         {
-            return $"{map.Self} is no member of the cluster that the other shards form, and they have all slots. To "
-                + "add it, move its data directories away, start it empty, and run kvstore shard add.";
+            return $"{map.Self} is no member of the cluster that the other shards form. To add it, move its data "
+                + "directories away, start it empty, and run kvstore shard add.";
         }
 
         var hasHadKeys = survey.Others.Exists(other => !other.IsCopy && other.HasSlots(map.Self));

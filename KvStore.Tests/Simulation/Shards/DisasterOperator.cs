@@ -285,8 +285,9 @@ internal sealed class DisasterOperator(
         }
         else if (_awaited.Count == 0)
         {
-            var advice = Regex.Match(problem, @"(?:neither|none|keys), run kvstore shard recover (\w+)");
-            Recover(Find(advice.Groups[1].Value));
+            var advice = Regex.Match(problem, @"(?:neither|none|keys), run kvstore shard recover (\w+)( --remove)?");
+            var name = advice.Groups[1].Value;
+            Recover(advice.Groups[2].Success ? null : Find(name), removed: advice.Groups[2].Success ? [name] : []);
         }
 
         world.Time.Schedule(world.PickDuration(maxMs: 2_000), FollowAdvice);
@@ -302,13 +303,13 @@ internal sealed class DisasterOperator(
     }
 
     // This does what kvstore shard recover does, for one replacement or for the shards that have none.
-    private void Recover(SimulatedShard? named)
+    private void Recover(SimulatedShard? named, string[] removed)
     {
         var maps = Current.Select(shard => shard.StoredMap?.AsStoredBy(shard.World.ClusterId))
             .OfType<SlotMap>()
             .ToList();
         var members = maps.MaxBy(map => (map.IsConfirmed, !map.IsCopy, map.Generations.Count))?.MemberNames ?? [];
-        var lost = maps.SelectMany(map => map.Shards).Except(ListedNames).ToList();
+        var lost = maps.SelectMany(map => map.Shards).Except(ListedNames).Union(removed.Except(members)).ToList();
         maps.RemoveAll(map => !members.Contains(map.Self) && map.Self != named?.Name);
         if (maps is [] || (named is null && lost is []))
         {

@@ -46,7 +46,7 @@ internal sealed class ShardSurvey
     {
         var survey = new ShardSurvey(own);
         await survey.AskMembersAsync(context, cancellationToken);
-        if (own is { IsConfirmed: false, IsCopy: false } && survey.Survivor is null && survey.FindError() is null)
+        if (!own.IsConfirmed && survey.Survivor is null && survey.FindError() is null)
         {
             await survey.AskLaterShardsAsync(context, cancellationToken);
             await survey.AskMembersAsync(context, cancellationToken);
@@ -71,8 +71,15 @@ internal sealed class ShardSurvey
 
         var diverged = Others.Prepend(_own).FirstOrDefault(
             map => map.IsConfirmed ? !Cluster.HasGenerationOf(map) : !map.IsCopy && !Cluster.DescendsFrom(map));
-        return diverged is null
-            ? null
+        if (diverged is null)
+        {
+            return null;
+        }
+
+        // Only a shard that serves tells which history counts.
+        return Survivor is null
+            ? "The restored shards come from different histories. Keep their directories, and restore all of them "
+                + "again with one kvstore backup restore, which chooses backups that belong together."
             : $"The data of {diverged.Self} and that of another shard come from different restores. Keep the "
                 + $"directories of {diverged.Self}, and restore it with the --cluster that has run beside the others, "
                 + "from kvstore backup list. If that has no backups, start it empty.";
@@ -118,7 +125,7 @@ internal sealed class ShardSurvey
     // Either all shards go back to before such a shard was added, or it is the only one that was not lost.
     private async Task AskLaterShardsAsync(MoveContext context, CancellationToken cancellationToken)
     {
-        if (context.ConfiguredShards.Count == 1 && _own.AcceptedLoss is null)
+        if (context.ConfiguredShards.Count == 1 && _own is { IsCopy: false, AcceptedLoss: null })
         {
             throw new MoveException(
                 $"{_own.Self} is restored, and SHARDS names no other shard. List all that the cluster has now. If "
@@ -142,7 +149,8 @@ internal sealed class ShardSurvey
                 continue;
             }
 
-            if (_own.AcceptedLoss is null)
+            // An empty shard has no point to go back to. It has merely copied an outdated map.
+            if (_own is { IsCopy: false, AcceptedLoss: null })
             {
                 throw new MoveException(
                     $"{name} was added after the restored point. To take all keys back to that point, "

@@ -276,6 +276,10 @@ internal sealed class DisasterOperator(
         {
             StartEmpty(Find(wrong.Groups[1].Value));
         }
+        else if (problem.Contains("restore all of them", StringComparison.Ordinal))
+        {
+            RestoreAll(_backups[^1]);
+        }
         else if (problem.Contains("run kvstore shard add", StringComparison.Ordinal))
         {
             var entry = shard.Options.Find(shard.Name)!.Entry;

@@ -30,6 +30,11 @@ public sealed class DisasterSimulationTests
     }
 
     [Theory]
+    [InlineData(8_002_011)] // Two empty shards have copied a restored map, which lacks the only shard that serves.
+    [InlineData(8_003_715)] // Restored shards come from two histories, and none of them serves.
+    public void Shards_recover_from_a_rare_sequence(int seed) => Assert.Null(Run(seed, InjectedBug.None).Failure);
+
+    [Theory]
     [Trait(Speed.Trait, Speed.Medium)]
     [MemberData(nameof(Bugs))]
     public async Task The_oracle_detects_the_bug(InjectedBug bug) =>

@@ -77,7 +77,7 @@ internal sealed class ShardSurvey
         }
 
         // Only a shard that serves tells which history counts.
-        return Survivor is null
+        return Survivor is null && !_own.IsConfirmed
             ? "The restored shards come from different histories. Keep their directories, and restore all of them "
                 + "again with one kvstore backup restore, which chooses backups that belong together."
             : $"The data of {diverged.Self} and that of another shard come from different restores. Keep the "

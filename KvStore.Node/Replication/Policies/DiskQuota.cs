@@ -30,7 +30,7 @@ internal sealed class DiskQuota(
     private long _remeasureBelowBytes;
     private long _maxOverdrawnBytes; // The appended bytes at which the overdraft is used up too.
     private long _fullOverdraftBytes; // While none of it is used.
-    private long _maxDrainingBytes; // The size of an entry that would take half of the free disk.
+    private long _maxDrainingBytes; // The size of an entry that would take half of the reserve.
     private string? _shortage; // Why this node is full; null if it is not.
     private long _rejectionCount;
     private volatile QuotaStatus _status = new(UsedBytes: 0, LimitBytes: 0);
@@ -178,7 +178,7 @@ internal sealed class DiskQuota(
             quotaEndBytes < diskEndBytes ? overdraftBytes / DiskBytesPerEntryByte : diskOverdraftBytes,
             quotaOverdraftBytes);
         _maxOverdrawnBytes = raft.AppendedBytes + Math.Min(diskEndBytes, quotaEndBytes);
-        _maxDrainingBytes = usage.AvailableBytes / 2 / DiskBytesPerEntryByte;
+        _maxDrainingBytes = Math.Min(usage.AvailableBytes, reserveBytes) / 2 / DiskBytesPerEntryByte;
 
         var diskLimitBytes = usedBytes + Math.Clamp(spareBytes, 0, long.MaxValue - usedBytes);
         _status = new QuotaStatus(usedBytes, Math.Min(diskLimitBytes, options.QuotaBytes ?? long.MaxValue));

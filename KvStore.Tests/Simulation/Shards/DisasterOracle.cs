@@ -119,7 +119,9 @@ internal sealed class DisasterOracle(World world, List<SimulatedShard> shards)
                 return $"Single Owner: both {other} and {shard} own slot {slot}.";
             }
 
-            var isOverlooked = !hasData && HasWholeCopy(state, slot) && !HasPartner(other, entry, state);
+            // The operator has given up the keys of a shard that was declared lost, and a restore does not undo that.
+            var isGivenUp = !other.IsConfirmed && after.Catalog.Slots!.FindMember(other.Name) is { IsLost: true };
+            var isOverlooked = !hasData && !isGivenUp && HasWholeCopy(state, slot) && !HasPartner(other, entry, state);
             if (isOverlooked && !shards.Exists(old => old.RetiredAt >= GetOldestAnswerTime(entry)))
             {
                 return $"Durability: {shard} serves slot {slot} empty, although {other} has its keys.";

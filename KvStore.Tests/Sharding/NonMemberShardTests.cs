@@ -90,6 +90,19 @@ public sealed class NonMemberShardTests : SlotMoveTestBase
     }
 
     [Fact]
+    public async Task A_subscription_that_was_valid_on_joining_outlasts_an_unrelated_restriction()
+    {
+        using var client = await ConnectAsync("HELLO 3", "SUBSCRIBE news");
+        await JoinAsync();
+        Assert.Equal("+PONG", await client.ExecuteAsync("PING"));
+
+        await RunAsync(Target, "ACL SETUSER default -echo");
+
+        Assert.StartsWith("-NOPERM", await client.ExecuteAsync("ECHO a"));
+        Assert.Equal("+PONG", await client.ExecuteAsync("PING"));
+    }
+
+    [Fact]
     public async Task A_removed_shard_relays_no_messages_and_brings_no_login_back()
     {
         await RunAsync(Source, "ACL SETUSER shop on >leaked ~* &* +@all");

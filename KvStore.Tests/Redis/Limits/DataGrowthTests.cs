@@ -137,6 +137,7 @@ public sealed class DataGrowthTests : IDisposable
     [InlineData("EVAL \"redis.call('DEL', 'k') redis.call('SET', 'j', 1)\" 0", GrowthKind.Draining)]
     [InlineData("EVAL \"redis.call('SET', 'j', 1, 'EX', 9)\" 0", GrowthKind.Working)]
     [InlineData("RENAME k j", GrowthKind.Tolerated)]
+    [InlineData("RENAME count j", GrowthKind.Tolerated)]
     [InlineData("EXPIRE k 10", GrowthKind.Tolerated)]
     [InlineData("HEXPIRE h 10 FIELDS 1 a", GrowthKind.Tolerated)]
     [InlineData("FCALL exempt 0", GrowthKind.Tolerated)]

@@ -69,11 +69,15 @@ public sealed class QuotaScenarioTests
         Assert.Equal(isAccepted, quota.CanOverdraw(txn, excessBytes: txn.Entry.DataBytes));
     }
 
-    [Fact]
-    public void The_more_a_write_helps_to_empty_the_store_the_later_it_is_refused()
+    [Theory]
+    [InlineData(null, null)]
+    [InlineData(0L, 100_000L)]
+    public void The_more_a_write_helps_to_empty_the_store_the_later_it_is_refused(long? minFreeBytes, long? quotaBytes)
     {
-        SetVolumes(_cluster, Full);
-        var quota = _cluster.World.Leader!.Replica!.Quota;
+        var cluster = new Scenario(
+            configure: options => options with { MinFreeDiskBytes = minFreeBytes, QuotaBytes = quotaBytes });
+        SetVolumes(cluster, quotaBytes is null ? Full : SimulatedVolume.Large);
+        var quota = cluster.World.Leader!.Replica!.Quota;
         using var store = new CommandHarness();
         store.Run("RPUSH", "jobs", "a", "b");
         const string Lock = "EVAL \"redis.call('SET', 'lock', 1, 'EX', 9)\" 0";

@@ -69,6 +69,23 @@ public sealed class QuotaScenarioTests
         Assert.Equal(isAccepted, quota.CanOverdraw(txn, excessBytes: txn.Entry.DataBytes));
     }
 
+    [Fact]
+    public void A_leader_with_space_takes_no_job_that_would_use_up_the_reserve_of_its_followers()
+    {
+        var followers = _cluster.World.Machines.Select(machine => machine.Name).Where(name => name != _cluster.Leader);
+        SetVolumes(_cluster, SimulatedVolume.Large);
+        SetVolumes(_cluster, SimulatedVolume.Large.Fill(spareBytes: 0), [.. followers]);
+        var quota = _cluster.World.Leader!.Replica!.Quota;
+        using var store = new CommandHarness();
+        store.Run("RPUSH", "jobs", new string('x', (int)SimulatedVolume.Large.CapacityBytes / 8), "next");
+
+        var txn = store.Prepare("LMOVE", "jobs", "worker", "LEFT", "LEFT");
+        txn.CreateEntry();
+
+        Assert.NotEqual(0, quota.GetOverdraftBytes());
+        Assert.False(quota.CanOverdraw(txn, excessBytes: txn.Entry!.DataBytes));
+    }
+
     [Theory]
     [InlineData(null, null)]
     [InlineData(0L, 100_000L)]

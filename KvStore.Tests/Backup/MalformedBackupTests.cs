@@ -64,6 +64,8 @@ public sealed class MalformedBackupTests
         var exception = await Assert.ThrowsAsync<StorageException>(() => RestoreAsync(target));
 
         Assert.Contains("Restore to index", exception.Message, StringComparison.Ordinal);
+        var advisedIndex = long.Parse(exception.Message.Split(' ')[^1].TrimEnd('.'), CultureInfo.InvariantCulture);
+        await RestoreAsync(target, advisedIndex);
     }
 
     private static Func<SampleBackup, MemoryBackupTarget> Change(Action<SampleBackup> change) => backup =>
@@ -81,9 +83,9 @@ public sealed class MalformedBackupTests
         return stored;
     }
 
-    private static async Task RestoreAsync(MemoryBackupTarget target)
+    private static async Task RestoreAsync(MemoryBackupTarget target, long? index = null)
     {
         using var store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), nodeId: null, new Random(1));
-        await new BackupRestorer(target, new RestorePoint(), store).RunAsync(default);
+        await new BackupRestorer(target, new RestorePoint(Index: index), store).RunAsync(default);
     }
 }

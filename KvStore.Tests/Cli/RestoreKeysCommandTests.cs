@@ -230,6 +230,8 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime, IDisposable
 
         Assert.Equal("large", Assert.Single(restorer.Failed).Key);
         Assert.Equal(["$5 newer", ":1"], await ExecuteAsync("GET large", "DBSIZE"));
+        await RestoreSmallAndLargeAsync(new KeyRestorer(replaces: true, isDryRun: false), (_, _) => { });
+        Assert.Equal([":2500", ":2"], await ExecuteAsync("LLEN large", "DBSIZE"));
     }
 
     [Fact]
@@ -355,6 +357,9 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime, IDisposable
         Assert.Contains("Pass --temp-dir", error.ToString(), StringComparison.Ordinal);
         Assert.Empty(Directory.GetFileSystemEntries(parent.Path));
         Assert.Equal([":0"], await ExecuteAsync("DBSIZE"));
+        using var roomy = new TemporaryFolder();
+        (await RunExactlyAsync([.. command, "--temp-dir", roomy.Path])).AssertSuccess();
+        Assert.Equal(["$6 Soroca"], await ExecuteAsync("GET city"));
     }
 
     [Fact]
@@ -371,6 +376,8 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime, IDisposable
         var failure = await Assert.ThrowsAsync<CliException>(target.ConnectAsync);
 
         Assert.Contains("is not leader. Run the command on a node", failure.Message, StringComparison.Ordinal);
+        var local = new NodeClient(context.GetHttp()) { StatusTimeout = Eventually.Deadline };
+        (await new ClusterTarget(new(local, [named.Leader.Address]), context, default).ConnectAsync()).Dispose();
     }
 
     [Fact]

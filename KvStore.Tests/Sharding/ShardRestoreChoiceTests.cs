@@ -105,6 +105,11 @@ public sealed class ShardRestoreChoiceTests : ShardDisasterTestBase
         await MarkTimeAsync(First, successor);
 
         await AssertValueAsync(await RestoreAsync(), "new");
+
+        // Without the predecessor's map, nothing tells the successor from a rehearsal.
+        Damage($"shard2/{(await LoadAsync("shard2"))[0].ClusterId}/snapshots");
+        await AssertRefusedAsync("", Choose);
+        await AssertValueAsync(await RestoreAsync("", "--cluster", await GetIdsAsync(successor)), "new");
     }
 
     [Fact]
@@ -190,6 +195,86 @@ public sealed class ShardRestoreChoiceTests : ShardDisasterTestBase
         Assert.Equal("$3 old", await Second.Primary.ExecuteAsync("GET a"));
     }
 
+    [Fact]
+    public async Task A_shard_with_a_damaged_log_is_named_and_restored_up_to_the_damage()
+    {
+        await BackUpAsync();
+        await SetAsync(Second, "d", "damaged");
+        var index = (await LoadAsync("shard2"))[0].Snapshots[^1].Index;
+        await Eventually.IsTrueAsync(
+            "the archived write", async () => (await LoadAsync("shard2"))[0].Ranges[^1].LastIndex > index);
+        var id = await GetIdsAsync(Second);
+        await Second.Nodes.StopAllAsync();
+        Damage($"shard2/{id}/log");
+
+        await AssertRefusedAsync("", $"Restore to index {index}");
+        await AssertRefusedAsync("", $"--url {BackupUrl}/shard2 --cluster {id}");
+
+        var data = CreatePath();
+        (await TryRestoreAsync("shard2", $"{data}/shard2", "--cluster", id, "--index", $"{index}")).AssertSuccess();
+        (await TryRestoreAsync("shard1", $"{data}/shard1")).AssertSuccess();
+        await AssertValueAsync(data, "old");
+    }
+
+    [Fact]
+    public async Task Backups_without_a_usable_snapshot_are_made_up_for_by_a_node()
+    {
+        await MarkTimeAsync(First, Second);
+        await Eventually.IsTrueAsync("a log", async () => (await LoadAsync("shard2"))[0].Segments.Count > 0);
+        var snapshots = $"shard2/{await GetIdsAsync(Second)}/snapshots";
+        await Second.Nodes.StopAllAsync();
+        Damage(snapshots);
+        await AssertRefusedAsync("shard2", "Verify the backups");
+        var verified = await KvStoreCli.RunAsync("backup", "verify", "--url", $"{BackupUrl}/shard2");
+        Assert.Contains("Nothing can be restored", verified.Output);
+        Directory.Delete(Path.Combine(BackupUrl, snapshots), recursive: true);
+
+        await AssertRefusedAsync("shard2", "kvstore backup create");
+        await AssertRefusedAsync("shard2", "kvstore snapshot save --data");
+
+        var file = CreatePath();
+        (await KvStoreCli.RunAsync("snapshot", "save", "--data", Second.DataDirectory, file)).AssertSuccess();
+        var data = CreatePath();
+        (await KvStoreCli.RunAsync("snapshot", "restore", file, "--data", $"{data}/shard2")).AssertSuccess();
+        (await TryRestoreAsync("shard1", $"{data}/shard1")).AssertSuccess();
+        await AssertValueAsync(data, "old");
+        await Second.RestartAsync(First, Second);
+        await BackUpAsync();
+        await AssertValueAsync(await RestoreAsync(), "old");
+    }
+
+    [Fact]
+    public async Task Keys_that_the_latest_backups_of_both_shards_lack_are_restored_from_before_their_move()
+    {
+        var time = await MarkTimeAsync(First, Second);
+        First.Nodes.Settings["BACKUP_URL"] = "";
+        await First.RestartAsync(First, Second);
+        (await Second.Nodes.PostAdminAsync("/admin/shard/moves?target=shard1&slots=15495")).AssertOk();
+        await Eventually.IsTrueAsync("the move's end", async () => (await Second.GetMapAsync()).Move is null);
+        await Second.RunToolAsync("backup create");
+
+        await AssertRefusedAsync("", "before or after that move on both");
+
+        await AssertValueAsync(await RestoreAsync("", "--time", time), "old");
+    }
+
+    [Fact]
+    public async Task A_member_without_slots_and_backups_is_started_empty()
+    {
+        var third = Create("shard3");
+        await First.Nodes.PostAdminAsync($"/admin/shard/members?address={third.Entry}");
+        await First.RunToolAsync("backup create");
+        var data = CreatePath();
+
+        Assert.Contains("Start it empty", (await TryRestoreAsync("", data)).AssertSuccess().Error);
+
+        await StartRestoredAsync(data, First, Second, third);
+        await First.WaitForProblemAsync("If shard3 is lost for good");
+        await third.StartAsync(First, Second, third);
+        await Second.WaitForAsync("GET a", "$3 old");
+        await First.WaitForAsync("GET c", "$3 old");
+    }
+
     private static async Task<string> GetIdsAsync(params TestShard[] shards) =>
         string.Join(',', (await Task.WhenAll(shards.Select(shard => shard.GetMapAsync()))).Select(m => m.ConfirmedBy));
 
@@ -198,6 +283,10 @@ public sealed class ShardRestoreChoiceTests : ShardDisasterTestBase
         using var target = new DirectoryTarget(Path.Combine(BackupUrl, folder));
         return (await BackupCatalog.LoadAsync(target, CancellationToken.None)).Histories;
     }
+
+    private void Damage(string folder) => Array.ForEach(
+        Directory.GetFiles(Path.Combine(BackupUrl, folder), "*", SearchOption.AllDirectories),
+        path => File.AppendAllText(path, "!"));
 
     // Returns the time of the backup.
     private async Task<string> BackUpWithoutMapAsync(string folder)

@@ -88,7 +88,9 @@ public sealed record BackupCatalog(string Location, IReadOnlyList<BackupHistory>
         var ranges = histories.SelectMany(history => history.Ranges).ToList();
         var reason = ranges switch
         {
-            [] => $"{Location} holds no complete snapshot yet",
+            [] => $"{Location} holds no complete snapshot yet. If the cluster runs, make one with kvstore backup "
+                + "create. Otherwise, use kvstore snapshot save --data on a node's directory, and then kvstore "
+                + "snapshot restore",
             _ when ranges.TrueForAll(point.IsAfter) =>
                 "it is after the end of the backups. Choose an earlier point, or the latest one",
             _ when ranges.Exists(point.IsAfter) => "it is in a gap of the backups. Choose a point before or after it",

@@ -172,7 +172,18 @@ internal sealed class BackupRestoreCommand : BackupCommand
                 unused.Remove(backups);
                 using var target = Context.CreateBackupTarget($"{root.Location}/{backups.Name}");
                 var path = Path.Combine(directory, backups.Name);
-                shards.Add(await RestoreShardAsync(target, backups, path, isAlone: false, cancellationToken));
+                try
+                {
+                    shards.Add(await RestoreShardAsync(target, backups, path, isAlone: false, cancellationToken));
+                }
+                catch (Exception e) when (e is BackupException or StorageException)
+                {
+                    // Its advice can be an index or a verification, which both need the folder of one shard.
+                    throw new CliException(
+                        $"{backups.Name}: {e.Message}{Environment.NewLine}To verify this shard, or to restore the "
+                        + $"shards one by one, start with --url {target.Location} --cluster {backups.Point.ClusterId}.",
+                        e);
+                }
             }
 
             var cluster = MergeMembers(shards)

@@ -186,7 +186,8 @@ internal sealed record SetupReport(string? Problem, IReadOnlyDictionary<string, 
             poll => poll.Info is { MapId: not null } info && info.Peers.GetValueOrDefault(options.Name) == clusterId);
         return isExpected && clusterId is not null
             ? null
-            : $"{source.Self} does not find these nodes at its address for {options.Name}. If that lasts, it belongs "
-                + "to another cluster: correct SHARDS.";
+            : $"{source.Self} does not find these nodes at its address for {options.Name}. If that lasts, correct "
+                + $"SHARDS here. If they are to replace a lost {options.Name}, put their address in SHARDS on the "
+                + "other shards.";
     }
 }

@@ -92,6 +92,7 @@ public sealed class ShardCommandAdviceTests : ShardDisasterTestBase
         await LoseAsync(Second);
         await CallAsync(client => client.DeclareLostAsync(new(First.Url), "shard2", default));
 
+        await First.WaitForAsync("GET a", "run kvstore shard recover shard2 --remove");
         await AssertRefusedAsync(Recover, "To finish its removal, add --remove");
 
         await RunAsync($"{Recover} --remove");

@@ -33,6 +33,10 @@ public sealed class ShardGenerationTests : ShardDisasterTestBase
 
         await Second.WaitForAsync("GET a", "$3 new");
         await third.WaitForProblemAsync("shard3 is no member");
+        await SwapDataAsync(third, data: null);
+        await third.RestartAsync(First, Second, third);
+        (await First.RunToolAsync($"shard add {third.Url}")).AssertSuccess();
+        Assert.Equal("$3 new", await third.Primary.ExecuteAsync("GET a"));
     }
 
     [Fact]

@@ -84,7 +84,8 @@ internal static class MoveEndpoints
         await mover.Exporter.CancelAsync(id, "An operator has canceled it.")
             ? Results.NoContent()
             : throw MoveException.Conflict(
-                "The move has ended, or its slots have been handed over and cannot go back.");
+                "The move has ended, or its slots have been handed over and cannot go back. Let it end. Then "
+                + "kvstore shard remove or kvstore shard rebalance can move slots off its target.");
 
     private static async Task<IResult> AddAsync(
         string? address, SlotMover mover, ShardRouter router, NodeOptions options, CancellationToken cancellationToken)

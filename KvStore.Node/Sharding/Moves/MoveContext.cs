@@ -155,7 +155,7 @@ internal sealed record MoveContext(
     /// <param name="change">It can run more than once, and may throw a <see cref="MoveException"/>.</param>
     public async Task<SlotMap> UpdateAsync(Func<SlotMap, SlotMap> change) =>
         await ExecuteAsync((txn, map) => txn.PutSlots(change(map)))
-        ?? throw new MoveException($"{Shard} has not joined a cluster yet.");
+        ?? throw new MoveException($"{Shard} has not joined a cluster yet. Ask a shard that is a member.");
 
     /// <summary>Takes a step of a move, unless another leader, an operator or a flush has changed the move.</summary>
     /// <returns>The committed map afterwards.</returns>

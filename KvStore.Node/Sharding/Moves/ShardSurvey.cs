@@ -65,8 +65,13 @@ internal sealed class ShardSurvey
 
         if (Others.Find(map => map.IsConfirmed && !IsSurvivor(map)) is { } replaced)
         {
+            // The backups of a rehearsal also have a later generation than the shards in production.
+            var rehearsal = _own.IsConfirmed || _own.IsCopy || replaced.IsReplaced || _own.HasGenerationOf(replaced)
+                ? ""
+                : $" But if they have your current data, keep them, and restore {_own.Self} with the --cluster that "
+                    + "has run beside them, from kvstore backup list.";
             return $"The address of {replaced.Self} leads to nodes that have been replaced or removed. Stop them, and "
-                + $"start the current {replaced.Self} there, or correct SHARDS.";
+                + $"start the current {replaced.Self} there, or correct SHARDS.{rehearsal}";
         }
 
         var diverged = Others.Prepend(_own).FirstOrDefault(
@@ -82,7 +87,8 @@ internal sealed class ShardSurvey
                 + "again with one kvstore backup restore, which chooses backups that belong together."
             : $"The data of {diverged.Self} and that of another shard come from different restores. Keep the "
                 + $"directories of {diverged.Self}, and restore it with the --cluster that has run beside the others, "
-                + "from kvstore backup list. If that has no backups, start it empty.";
+                + "from kvstore backup list. If that has no backups, start it empty. But if the shards that serve "
+                + "have outdated data, stop those instead, and start or restore the current ones.";
     }
 
     private bool IsSurvivor(SlotMap map) => map is { IsConfirmed: true, IsReplaced: false }

@@ -26,10 +26,10 @@ internal sealed class SlotExporter(MoveContext context)
         var id = $"{context.Random.NextInt64():x16}";
         return context.UpdateAsync(map =>
         {
-            var error = !map.IsConfirmed ? $"{map.Self} has yet to hear from all other shards."
+            var error = !map.IsConfirmed ? $"{map.Self} has yet to hear from all other shards. See kvstore status."
                 : map.Move is not null ? $"{map.Self} takes part in another move. Wait until that has ended."
                 : target == map.Self || !map.MemberNames.Contains(target)
-                    ? "The target is no other shard of this cluster."
+                    ? "The target is no other shard of this cluster. Name one, or add it with kvstore shard add."
                 : slots.Count == 0 || slots.Where(map.Owns) != slots ? $"Name slots that {map.Self} owns."
                 : null;
             var epoch = map.Ranges.Max(range => range.Epoch) + 1;

@@ -87,9 +87,9 @@ internal abstract class ClusterCommand : LeafCommand
         {
             return await client.FollowLeaderAsync(FindAsync, TimeSpan.FromSeconds(30), cancellationToken);
         }
-        catch (TimeoutException e)
+        catch (Exception e) when (e is TimeoutException or NodeException { IsTransient: true })
         {
-            throw new CliException($"The shard has no leader. Pass another with --node. {e.Message}", e);
+            throw new CliException($"The shard has no leader that answers. Pass another with --node. {e.Message}", e);
         }
 
         async Task<Dictionary<string, Uri>> FindAsync(NodeResponse leader)

@@ -37,7 +37,9 @@ internal sealed class ShardConvertCommand : ClusterCommand
         var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader();
         if (await FindShardsAsync(client, leader, cancellationToken) is not null)
         {
-            throw new CliException("The nodes have SHARD and SHARDS already. To check their keys, start them without.");
+            throw new CliException(
+                "The nodes have SHARD and SHARDS already. To add a shard, run kvstore shard add. If kvstore status "
+                + "says that they have keys from before they were a shard, start them without both, and try again.");
         }
 
         await client.Nodes.GetMembersAsync(leader.Address, cancellationToken); // A wrong secret should fail at once.

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Net;
 using KvStore.Cli.Infrastructure;
 using KvStore.Client;
 using KvStore.Storage;
@@ -79,7 +80,16 @@ internal sealed class ShardRecoverCommand : ClusterCommand
                 throw new CliException($"The recovery has not finished. {unfinished} Then run the command again.");
             }
 
-            await ApplyAsync(new ShardClient(cluster.Nodes), shards, plan, cancellationToken);
+            try
+            {
+                await ApplyAsync(new ShardClient(cluster.Nodes), shards, plan, cancellationToken);
+            }
+            catch (NodeException e) when (e.StatusCode == HttpStatusCode.NotFound)
+            {
+                throw new CliException(
+                    "A shard does not support recovery. Upgrade all nodes that remain, and run the command again.", e);
+            }
+
             await Task.Delay(PollInterval, cancellationToken);
             shards = await PollAsync(cluster, cancellationToken);
             plan = Plan(shards);

@@ -47,7 +47,7 @@ internal sealed class ClusterTarget(ClusterClient cluster, CliContext context, C
         var leader = status.GetReachableLeader();
         var locations = await cluster.Nodes.GetLocationsAsync(leader.Address, cancellationToken);
         var address = new UriBuilder(
-            locations.RedisUrl ?? throw new CliException($"Set REDIS_PORT on {leader.Id}: keys are restored over it."));
+            locations.RedisUrl ?? throw new CliException($"Set REDIS_PORT on {leader.Id}: this command needs it."));
         if (context.GetAdminPassword() is { } password)
         {
             address.UserName = "default";

@@ -1,0 +1,173 @@
+using System.Net;
+using KvStore.Node.Sharding;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace KvStore.Tests.Sharding;
+
+/// <summary>Provokes what restored and replaced shards wait for, and follows the advice.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
+public sealed class RestoredShardAdviceTests : ShardDisasterTestBase
+{
+    [Fact]
+    public async Task Shards_of_two_histories_end_up_in_the_current_one_whichever_serves()
+    {
+        await BackUpAsync();
+        var again = await RestoreAsync();
+        await StartRestoredAsync(await RestoreAsync(), First, Second);
+        await Second.WaitForAsync("SET a abandoned", "+OK");
+        await BackUpAsync();
+        var abandonedSecond = await RestoreAsync("shard2");
+        var abandonedFirst = await SwapDataAsync(First, data: null);
+        await StartRestoredAsync(again, First, Second);
+        await Second.WaitForAsync("SET a new", "+OK");
+        await BackUpAsync();
+        var id = (await Second.GetMapAsync()).ClusterId;
+
+        // A shard that serves surveys the others during a recovery.
+        await StartOnAsync(Second, abandonedSecond);
+        await First.Nodes.PostAdminAsync("/admin/shard/lost-slots");
+        var survivor = First.Nodes.Leader.Services.GetRequiredService<MoveContext>();
+        await Eventually.IsTrueAsync("the advice", () => Task.FromResult(
+            survivor.Problem?.Contains("Keep the directories of shard2, and restore it with the --cluster") == true));
+        abandonedSecond = await StartOnAsync(Second, await RestoreAsync("shard2", "--cluster", id));
+        await Second.WaitForAsync("GET a", "$3 new");
+
+        await BackUpAsync();
+        await StartOnAsync(Second, abandonedSecond);
+        await StartOnAsync(First, await RestoreAsync("shard1"));
+        await First.WaitForProblemAsync("restore all of them again");
+        await StartRestoredAsync(await RestoreAsync(), First, Second);
+        await Second.WaitForAsync("GET a", "$3 new");
+
+        await BackUpAsync();
+        var current = await SwapDataAsync(First, abandonedFirst);
+        await StartOnAsync(Second, await RestoreAsync("shard2"));
+        await First.RestartAsync(First, Second);
+        await Second.WaitForProblemAsync("if the shards that serve have outdated data");
+        await StartOnAsync(First, current);
+        await Second.WaitForAsync("GET a", "$3 new");
+        await First.WaitForAsync("GET c", "$3 old");
+    }
+
+    [Fact]
+    public async Task A_shard_from_the_backups_of_a_rehearsal_does_not_have_production_stopped()
+    {
+        await BackUpAsync();
+        var data = await RestoreAsync();
+        TestShard[] rehearsal = [Create("shard1"), Create("shard2")];
+        await Task.WhenAll(rehearsal.Select(shard => SwapDataAsync(shard, Path.Combine(data, shard.Name))));
+        await TestShard.StartAllAsync(rehearsal);
+        (await rehearsal[0].RunToolAsync("backup create")).AssertSuccess();
+        await SetAsync(Second, "a", "new");
+        await BackUpAsync();
+        var maps = await Task.WhenAll(Second.GetMapAsync(), rehearsal[1].GetMapAsync());
+
+        await StartOnAsync(Second, await RestoreAsync("shard2", "--cluster", maps[1].ClusterId));
+
+        await Second.WaitForProblemAsync("restore shard2 with the --cluster that has run beside them");
+        await StartOnAsync(Second, await RestoreAsync("shard2", "--cluster", maps[0].ClusterId));
+        await Second.WaitForAsync("GET a", "$3 new");
+    }
+
+    [Fact]
+    public async Task A_restored_shard_serves_once_its_addresses_lead_to_the_current_shards()
+    {
+        await BackUpAsync();
+        await Second.Nodes.StopAllAsync();
+        var successor = Create("shard2");
+        await SwapDataAsync(successor, await RestoreAsync("shard2"));
+        await successor.StartAsync(successor);
+        await successor.WaitForProblemAsync("shard1 has no address. Add it to SHARDS");
+        Assert.Contains("kvstore status", (await successor.Nodes.PostAdminAsync("/admin/shard/moves")).Text);
+        await successor.RestartAsync(First, successor);
+        await successor.WaitForProblemAsync("put their address in SHARDS on the nodes of shard1");
+        await First.RestartAsync(First, successor);
+        await successor.WaitForAsync("SET a new", "+OK");
+        await BackUpAsync();
+
+        await Task.WhenAll(First.RestartAsync(First, Second), Second.RestartAsync(First, Second));
+        await First.WaitForAsync("GET a", "Stop them, and put their successors in SHARDS");
+        await StartOnAsync(First, await RestoreAsync("shard1"));
+        await First.WaitForProblemAsync("start the current shard2 there, or correct SHARDS");
+        await Second.Nodes.StopAllAsync();
+        Second.PeerUrl = First.Nodes.GetUrl("leader");
+        await First.RestartAsync(First, Second);
+        await First.WaitForProblemAsync("The address leads to shard1, or to another cluster. Correct SHARDS");
+        await First.RestartAsync(First, successor);
+
+        await First.WaitForAsync("GET c", "$3 old");
+        await successor.WaitForAsync("GET a", "$3 new");
+    }
+
+    [Fact]
+    public async Task The_only_shard_serves_its_restored_keys_after_a_recovery()
+    {
+        (await First.RunToolAsync("shard remove shard2")).AssertSuccess();
+        await BackUpAsync();
+        await SwapDataAsync(First, await RestoreAsync("shard1"));
+        await First.RestartAsync(First);
+        await First.WaitForProblemAsync("If there are none, run kvstore shard recover shard1");
+
+        (await First.RunToolAsync("shard recover shard1 --accept-data-loss")).AssertSuccess();
+
+        Assert.Equal("$3 old", await First.Primary.ExecuteAsync("GET a"));
+    }
+
+    [Fact]
+    public async Task A_recovery_that_has_failed_succeeds_when_it_is_run_as_the_errors_say()
+    {
+        const string Recover = "shard recover shard2 --accept-data-loss";
+        var stub = new EndpointStub();
+        await using var empty = new TestShard(
+            "shard2", configure: services => services.AddSingleton<IStartupFilter>(stub));
+        empty.Nodes.Settings["BACKUP_URL"] = BackupUrl;
+        await empty.StartAsync(First, empty);
+        await empty.WaitForProblemAsync("does not find these nodes at its address for shard2");
+        await empty.WaitForProblemAsync("put their address in SHARDS on the other shards");
+        await Second.Nodes.StopAllAsync();
+        await First.RestartAsync(First, empty);
+        await empty.GetMapAsync();
+
+        stub.Response = new("/admin/shard/lost-slots", HttpStatusCode.NotFound); // As in the previous release.
+        (await First.RunToolAsync(Recover)).AssertError(1, "Upgrade all nodes");
+        stub.Response = new("/admin/shard/lost-slots", HttpStatusCode.NoContent); // As if it were wiped once more.
+        (await First.RunToolAsync(Recover)).AssertError(1, "Run the command again for the new plan");
+        stub.Response = new("/admin/shard", HttpStatusCode.ServiceUnavailable); // As without a quorum.
+        (await empty.RunToolAsync(Recover)).AssertError(1, "Pass another with --node");
+
+        stub.Response = null;
+        (await First.RunToolAsync(Recover)).AssertSuccess();
+        await SetAsync(empty, "a", "new");
+        Assert.Equal("$3 old", await First.Primary.ExecuteAsync("GET c"));
+    }
+
+    // Returns where the old data is.
+    private async Task<string> StartOnAsync(TestShard shard, string data)
+    {
+        var old = await SwapDataAsync(shard, data);
+        await shard.RestartAsync(First, Second);
+        return old;
+    }
+
+    private sealed record StubResponse(string Path, HttpStatusCode Status);
+
+    /// <summary>Answers the requests for one path in place of the node.</summary>
+    private sealed class EndpointStub : IStartupFilter
+    {
+        public StubResponse? Response { get; set; }
+
+        public Action<IApplicationBuilder> Configure(Action<IApplicationBuilder> next) =>
+            app => next(app.Use(handle => context =>
+            {
+                if (Response is not { } response || context.Request.Path != response.Path)
+                {
+                    return handle(context);
+                }
+
+                context.Response.StatusCode = (int)response.Status;
+                return Task.CompletedTask;
+            }));
+    }
+}

@@ -27,7 +27,7 @@ done
 rm -rf "$DATA_DIR.partial"
 kvstore "$@" --data "$DATA_DIR.partial"
 if [[ ! -d $DATA_DIR.partial/db ]]; then
-  echo "These backups have shards. Install the release again, with shards set to their number."
+  echo "These backups have shards. Uninstall the release, and install it again with shards set to their number."
   exit 1
 fi
 mv "$DATA_DIR.partial" "$DATA_DIR"

@@ -10,7 +10,7 @@
 {{- fail "shards cannot change from or to 1 in an upgrade. Install another release, and import the data." }}
 {{- end }}
 {{- if and $installed .Values.restore.enabled (gt (int .Values.shards) (int $installedShards)) }}
-{{- fail "A new shard has nothing to restore. Set restore.enabled=false to add shards." }}
+{{- fail "An upgrade cannot add shards while restore.enabled is set. If the restore has failed because the backups have more shards, uninstall the release, and install it again with their number. If the cluster already serves its data, set restore.enabled=false." }}
 {{- end }}
 {{- if and $installed (lt (.Values.shards | default 1 | int) (int $installedShards)) }}
 {{- $nodes := lookup "apps/v1" "StatefulSet" .Release.Namespace $fullname }}
@@ -19,7 +19,7 @@
 {{- end }}
 {{- end }}
 {{- if and .Release.IsUpgrade (include "kvstore.shardSuffix" .) (not $installed) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $fullname)) }}
-{{- fail (printf "%s has the volumes of an earlier shard. If kvstore status does not list it, delete the claims data-%s-*. Otherwise, run helm rollback." .Shard $fullname) }}
+{{- fail (printf "%s has the volumes of an earlier shard. If kvstore status does not list it, delete the claims data-%s-*. Otherwise, run helm rollback with the number of the last revision that had the shard." .Shard $fullname) }}
 {{- end }}
 # The values that depend on the number of nodes. They are not part of any pod template, so scaling restarts no pod.
 # NODES always lists every pod: a new cluster is bootstrapped only if none of them has data, so a pod with an empty

@@ -36,8 +36,13 @@ internal sealed record RedisEndpoint(Uri Address, Certificates? Certificates)
     }
 
     /// <summary>Returns the endpoint of another node that has the same credentials and TLS settings.</summary>
-    public RedisEndpoint WithHost(string host, int port) =>
-        this with { Address = new UriBuilder(Address) { Host = host, Port = port }.Uri };
+    public RedisEndpoint WithHost(string host, int port)
+    {
+        // UriBuilder refuses a password without a user name, so it only formats the host, which may need brackets.
+        var authority = new UriBuilder(Address.Scheme, host, port).Uri.Authority;
+        var address = new Uri($"{Address.Scheme}://{Address.UserInfo}@{authority}{Address.AbsolutePath}");
+        return this with { Address = address };
+    }
 
     /// <summary>Returns the host and port. Messages use this form because it omits the password.</summary>
     public override string ToString() => $"{Host}:{Port}";

@@ -9,4 +9,4 @@ for _ in {1..120}; do
   kvstore shard add "${urls[@]}" --dry-run >/dev/null && break
   sleep 5
 done
-exec kvstore shard add "${urls[@]}"
+exec kvstore shard add "${urls[@]}" --timeout 30 # This runs only once, and new pods keep the machines busy.

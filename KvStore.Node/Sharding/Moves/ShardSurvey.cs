@@ -9,6 +9,10 @@ namespace KvStore.Node.Sharding;
 /// </remarks>
 internal sealed class ShardSurvey
 {
+    private const string DifferentHistories =
+        "The restored shards come from different histories. Keep their directories, and restore all of them again "
+        + "with one kvstore backup restore, which chooses backups that belong together.";
+
     private readonly SlotMap _own;
     private readonly List<SlotMap> _answers = [];
     private readonly Dictionary<string, string?> _errors = []; // For each shard that has been asked.
@@ -83,8 +87,7 @@ internal sealed class ShardSurvey
 
         // Only a shard that serves tells which history counts.
         return Survivor is null && !_own.IsConfirmed
-            ? "The restored shards come from different histories. Keep their directories, and restore all of them "
-                + "again with one kvstore backup restore, which chooses backups that belong together."
+            ? DifferentHistories
             : $"The data of {diverged.Self} and that of another shard come from different restores. Keep the "
                 + $"directories of {diverged.Self}, and restore it with the --cluster that has run beside the others, "
                 + "from kvstore backup list. If that has no backups, start it empty. But if the shards that serve "
@@ -103,6 +106,13 @@ internal sealed class ShardSurvey
             && members.Contains(map.Self)
             && (map.IsConfirmed ? !Cluster.Supersedes(map) : map.DescendsFrom(Cluster) && map.HasSlots(map.Self));
     }
+
+    // A shard that is left behind stays out because it asks one of the members, or finds them later than itself.
+    private bool IsRival(SlotMap map) => map is { IsConfirmed: false, IsCopy: false, IsReplaced: false }
+        && map.MemberNames.Contains(map.Self)
+        && !map.MemberNames.Intersect(Cluster.MemberNames).Any()
+        && !map.DescendsFrom(Cluster)
+        && !Cluster.DescendsFrom(map);
 
     private async Task AskMembersAsync(MoveContext context, CancellationToken cancellationToken)
     {
@@ -148,6 +158,11 @@ internal sealed class ShardSurvey
                 throw new MoveException(
                     $"{name} is in SHARDS, but was no member at the restored point. {error} Start it, or delete it "
                     + "from SHARDS to go on without its keys.");
+            }
+
+            if (map is not null && IsRival(map))
+            {
+                throw new MoveException(DifferentHistories);
             }
 
             if (map is null || !IsLater(map))

@@ -33,6 +33,7 @@ public sealed class DisasterSimulationTests
     [InlineData(8_002_011)] // Two empty shards have copied a restored map, which lacks the only shard that serves.
     [InlineData(8_003_715)] // Restored shards come from two histories, and none of them serves.
     [InlineData(9_001_109)] // A shard that was declared lost is restored, with old keys of slots that are lost again.
+    [InlineData(10_006_325)] // Restored shards come from two histories that have no member in common.
     public void Shards_recover_from_a_rare_sequence(int seed) => Assert.Null(Run(seed, InjectedBug.None).Failure);
 
     [Theory]

@@ -34,8 +34,10 @@ internal sealed class NewShardCheck(NodeClient nodes, IReadOnlyDictionary<string
             ?? shards.Find(shard => shard.IsReplaced && !HasSlots(cluster, shard.Name));
         if (outdated is not null)
         {
-            return $"{outdated.Name} has old data of this cluster. To add it, move its data directories away, and "
-                + $"start it empty. {outdated.Problem}".TrimEnd();
+            const string Advice = "To add it, move its data directories away";
+            var hasAdvice = outdated.Problem?.Contains(Advice, StringComparison.Ordinal) == true;
+            var details = hasAdvice ? outdated.Problem : $"{Advice}, and start it empty. {outdated.Problem}";
+            return $"{outdated.Name} has old data of this cluster. {details}".TrimEnd();
         }
 
         foreach (var added in others.ExceptBy(leaving, shard => shard.Name))

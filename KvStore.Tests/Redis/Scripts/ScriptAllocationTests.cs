@@ -121,19 +121,6 @@ public sealed class ScriptAllocationTests : IDisposable
     }
 
     [Fact]
-    public void A_few_megabytes_without_a_long_string_do_not_make_charges_more_frequent()
-    {
-        var txn = _store.BeginTransaction();
-        txn.Budget.MaxSteps = 1_000_000;
-        var context = new ScriptContext(txn, static (_, _, _) => 0, new ScriptMemory(txn));
-        var instructionsPerHook = context.InstructionsPerHook;
-
-        context.Reserve(4 << 20);
-
-        Assert.Equal(instructionsPerHook, context.InstructionsPerHook);
-    }
-
-    [Fact]
     public void A_function_that_charges_nothing_is_charged_when_it_returns()
     {
         var txn = _store.BeginTransaction();

@@ -29,7 +29,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
 
     private const int MaxInstructionsPerHook = 500;
     private const int MaxCharactersPerHook = 32 << 20; // Hashing them takes some tens of milliseconds.
-    private const long MaxTableBytesPerHook = 4L << 30; // If every instruction were to search all tables.
+    private const int MemoryBytesPerCharacter = 128; // Scanning so much of a table costs as much as one character.
 
     // On a thread for which other clients wait. Arithmetic converts a hexadecimal string far more slowly than it is
     // hashed. One instruction cannot be interrupted, so a longer string needs a dedicated thread.
@@ -223,12 +223,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
             ThrowIfLoadIsExcessive(bytes - _bytesAtStart);
         }
 
-        // Memory is the only bound on the size of a table.
-        if (bytes * InstructionsPerHook > MaxTableBytesPerHook)
-        {
-            LimitInstructionsPerHook((int)Math.Max(MaxTableBytesPerHook / bytes, 1));
-        }
-
+        DeclareString(bytes / MemoryBytesPerCharacter); // Memory is the only bound on the size of a table.
         if (!_isMeasurementScheduled && RegisteredFunctions is null && memory.IsMeasurementDue)
         {
             _isMeasurementScheduled = true;

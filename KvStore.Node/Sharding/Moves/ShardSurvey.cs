@@ -9,10 +9,6 @@ namespace KvStore.Node.Sharding;
 /// </remarks>
 internal sealed class ShardSurvey
 {
-    private const string DifferentHistories =
-        "The restored shards come from different histories. Keep their directories, and restore all of them again "
-        + "with one kvstore backup restore, which chooses backups that belong together.";
-
     private readonly SlotMap _own;
     private readonly List<SlotMap> _answers = [];
     private readonly Dictionary<string, string?> _errors = []; // For each shard that has been asked.
@@ -87,32 +83,42 @@ internal sealed class ShardSurvey
 
         // Only a shard that serves tells which history counts.
         return Survivor is null && !_own.IsConfirmed
-            ? DifferentHistories
+            ? DescribeHistories(diverged)
             : $"The data of {diverged.Self} and that of another shard come from different restores. Keep the "
                 + $"directories of {diverged.Self}, and restore it with the --cluster that has run beside the others, "
                 + "from kvstore backup list. If that has no backups, start it empty. But if the shards that serve "
                 + "have outdated data, stop those instead, and start or restore the current ones.";
     }
 
+    private static string DescribeHistories(SlotMap diverged) =>
+        $"The restored shards come from different histories, and {diverged.Self} has one of them. Keep their "
+        + "directories, and restore all of them again with one kvstore backup restore, which chooses backups that "
+        + "belong together. Start those that it leaves out empty.";
+
+    // Returns the members of a map that another map does not know to have left since.
+    private static IEnumerable<string> GetRemainingMembers(SlotMap map, SlotMap other) =>
+        (map.HasGenerationOf(other) ? map.WithMembers(other.Members) : map).MemberNames;
+
     private bool IsSurvivor(SlotMap map) => map is { IsConfirmed: true, IsReplaced: false }
         && map.MemberNames.Contains(map.Self)
         && !_answers.Where(other => other.IsConfirmed).Append(_own).Any(other => other.Supersedes(map));
 
-    // A shard that serves is never left behind unasked. A restored one is, unless it has keys of this history.
-    private bool IsLater(SlotMap map)
-    {
-        var members = (map.HasGenerationOf(Cluster) ? map.WithMembers(Cluster.Members) : map).MemberNames;
-        return map is { IsCopy: false, IsReplaced: false }
-            && members.Contains(map.Self)
-            && (map.IsConfirmed ? !Cluster.Supersedes(map) : map.DescendsFrom(Cluster) && map.HasSlots(map.Self));
-    }
-
-    // A shard that is left behind stays out because it asks one of the members, or finds them later than itself.
-    private bool IsRival(SlotMap map) => map is { IsConfirmed: false, IsCopy: false, IsReplaced: false }
+    // Such a shard needs the consent of none of this cluster's members, so it could serve beside them.
+    private bool IsIndependent(SlotMap map) => map is { IsConfirmed: false, IsCopy: false, IsReplaced: false }
         && map.MemberNames.Contains(map.Self)
-        && !map.MemberNames.Intersect(Cluster.MemberNames).Any()
-        && !map.DescendsFrom(Cluster)
-        && !Cluster.DescendsFrom(map);
+        && !map.MemberNames.Intersect(Cluster.MemberNames).Any();
+
+    // A shard that serves is never left behind unasked. A restored one is, unless it continues this history, and has
+    // keys or could serve.
+    private bool IsLater(SlotMap map) => map is { IsCopy: false, IsReplaced: false }
+        && GetRemainingMembers(map, Cluster).Contains(map.Self)
+        && (map.IsConfirmed
+            ? !Cluster.Supersedes(map)
+            : map.DescendsFrom(Cluster) && (map.HasSlots(map.Self) || IsIndependent(map)));
+
+    // An independent shard waits only if it finds one of the members later than itself.
+    private bool IsRival(SlotMap map) => IsIndependent(map)
+        && !(Cluster.DescendsFrom(map) && GetRemainingMembers(Cluster, map).Intersect(Cluster.MemberNames).Any());
 
     private async Task AskMembersAsync(MoveContext context, CancellationToken cancellationToken)
     {
@@ -150,7 +156,8 @@ internal sealed class ShardSurvey
 
         var names = context.ConfiguredShards.Except(Cluster.MemberNames).Except(_answers.Select(map => map.Self))
             .Where(name => name != _own.Self);
-        foreach (var (name, map, error) in await AskAsync(context, names, cancellationToken))
+        var answers = await AskAsync(context, names, cancellationToken);
+        foreach (var (name, map, error) in answers)
         {
             // A shard that was removed before that point can have been added again.
             if (error is not null && (Cluster.FindMember(name) is not { IsLost: true } || _own.AcceptedLoss is null))
@@ -158,11 +165,6 @@ internal sealed class ShardSurvey
                 throw new MoveException(
                     $"{name} is in SHARDS, but was no member at the restored point. {error} Start it, or delete it "
                     + "from SHARDS to go on without its keys.");
-            }
-
-            if (map is not null && IsRival(map))
-            {
-                throw new MoveException(DifferentHistories);
             }
 
             if (map is null || !IsLater(map))
@@ -180,6 +182,12 @@ internal sealed class ShardSurvey
             }
 
             Add(map);
+        }
+
+        var rival = answers.Select(answer => answer.Map).OfType<SlotMap>().FirstOrDefault(IsRival);
+        if (rival is not null && Survivor is null)
+        {
+            throw new MoveException(DescribeHistories(rival));
         }
     }
 

@@ -78,6 +78,11 @@ internal sealed class DisasterOracle(World world, List<SimulatedShard> shards)
             || (map.Move is { Phase: MovePhase.HandedOver } or { IsImport: true, SourceIndex: > 0 }
                 && map.Move.Slots.Contains(slot)));
 
+    // The operator has given up the keys of a shard that was declared lost, unless it has been added again since.
+    private static bool IsGivenUp(SlotMap restored, SlotMap owner) =>
+        owner.FindMember(restored.Self) is { IsLost: true } lost
+        && !(restored.DescendsFrom(owner) && restored.FindMember(restored.Self)?.Version > lost.Version);
+
     private static string Read(ExpectedState state, int slot) =>
         state.Find(Keys[slot]).Value is { } value ? KeyName.ToText(value.Span) : "";
 
@@ -119,9 +124,10 @@ internal sealed class DisasterOracle(World world, List<SimulatedShard> shards)
                 return $"Single Owner: both {other} and {shard} own slot {slot}.";
             }
 
-            // The operator has given up the keys of a shard that was declared lost, and a restore does not undo that.
-            var isGivenUp = !other.IsConfirmed && after.Catalog.Slots!.FindMember(other.Name) is { IsLost: true };
-            var isOverlooked = !hasData && !isGivenUp && HasWholeCopy(state, slot) && !HasPartner(other, entry, state);
+            var isOverlooked = !hasData
+                && HasWholeCopy(state, slot)
+                && !HasPartner(other, entry, state)
+                && (other.IsConfirmed || !IsGivenUp(state.Catalog.Slots!, after.Catalog.Slots!));
             if (isOverlooked && !shards.Exists(old => old.RetiredAt >= GetOldestAnswerTime(entry)))
             {
                 return $"Durability: {shard} serves slot {slot} empty, although {other} has its keys.";

@@ -94,6 +94,33 @@ public sealed class ShardScenarioTests
         Assert.Equal(isRefused ? true : null, failure?.IsOutOfSpace);
     }
 
+    [Theory]
+    [InlineData("a", "b", false, 0)] // Two restores of the same backups.
+    [InlineData("a", "a", true, 0)] // Each has declared the other lost.
+    [InlineData("a", "a b", false, 1)] // The later one has no slots yet.
+    public void Restored_shards_without_a_common_member_do_not_both_start(
+        string firstHistory, string secondHistory, bool isSecondLost, int expectedStarts)
+    {
+        var restored = _map with { ConfirmedBy = "", Ranges = [new(0, 16_383, "shard1")] };
+        var first = isSecondLost ? restored.WithLost("shard2") : restored with { Members = [new("shard1", "")] };
+        SlotMap[] maps =
+        [
+            first with { PendingFor = "first", Generations = firstHistory.Split(' ') },
+            (restored with { Self = "shard2", PendingFor = "second", Generations = secondHistory.Split(' ') })
+                .WithLost("shard1"),
+        ];
+        var context = _leader with
+        {
+            ConfiguredShards = ["shard1", "shard2"],
+            Send = (request, _) =>
+                Task.FromResult(new ShardResponse { Map = maps.Single(map => map.Self == request.Receiver).ToBytes() }),
+        };
+
+        var starts = maps.Count(map => Run(() => ShardSurvey.RunAsync(context, map, CancellationToken.None)) is null);
+
+        Assert.Equal(expectedStarts, starts);
+    }
+
     private MoveContext CreateContext(string node)
     {
         var world = _cluster.World;

@@ -86,6 +86,7 @@ public sealed class SlotMoveRestoreTests : SlotMoveTestBase, IDisposable
         (await AddAsync()).AssertSuccess();
         await Task.WhenAll(restored.StartAsync(restored), Target.RestartAsync(restored, Target));
         await restored.WaitForProblemAsync("SHARDS names no other shard");
+        (await Target.RunToolAsync("shard recover shard1 --accept-data-loss")).AssertError(1, "none of the shards");
         await restored.RestartAsync(restored, Target);
         await restored.WaitForProblemAsync("shard2 was added after the restored point");
 

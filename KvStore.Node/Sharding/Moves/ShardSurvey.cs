@@ -103,21 +103,19 @@ internal sealed class ShardSurvey
         && map.MemberNames.Contains(map.Self)
         && !_answers.Where(other => other.IsConfirmed).Append(_own).Any(other => other.Supersedes(map));
 
-    // Such a shard needs the consent of none of this cluster's members, so it could serve beside them.
-    private bool IsIndependent(SlotMap map) => map is { IsConfirmed: false, IsCopy: false, IsReplaced: false }
-        && map.MemberNames.Contains(map.Self)
-        && !map.MemberNames.Intersect(Cluster.MemberNames).Any();
-
     // A shard that serves is never left behind unasked. A restored one is, unless it continues this history, and has
-    // keys or could serve.
+    // keys or has outlived a member.
     private bool IsLater(SlotMap map) => map is { IsCopy: false, IsReplaced: false }
         && GetRemainingMembers(map, Cluster).Contains(map.Self)
         && (map.IsConfirmed
             ? !Cluster.Supersedes(map)
-            : map.DescendsFrom(Cluster) && (map.HasSlots(map.Self) || IsIndependent(map)));
+            : map.DescendsFrom(Cluster)
+                && (map.HasSlots(map.Self) || Cluster.MemberNames.Except(map.MemberNames).Any()));
 
-    // An independent shard waits only if it finds one of the members later than itself.
-    private bool IsRival(SlotMap map) => IsIndependent(map)
+    // Such a restored shard would serve beside this cluster: it needs none of its members, and finds none later.
+    private bool IsRival(SlotMap map) => map is { IsConfirmed: false, IsCopy: false, IsReplaced: false }
+        && map.MemberNames.Contains(map.Self)
+        && !map.MemberNames.Intersect(Cluster.MemberNames).Any()
         && !(Cluster.DescendsFrom(map) && GetRemainingMembers(Cluster, map).Intersect(Cluster.MemberNames).Any());
 
     private async Task AskMembersAsync(MoveContext context, CancellationToken cancellationToken)
@@ -175,10 +173,13 @@ internal sealed class ShardSurvey
             // An empty shard has no point to go back to. It has merely copied an outdated map.
             if (_own is { IsCopy: false, AcceptedLoss: null })
             {
+                var warning = map.MemberNames.Contains(_own.Self)
+                    ? ""
+                    : $" That gives up the keys of {_own.Self}, which {name} no longer counts as a member.";
                 throw new MoveException(
                     $"{name} was added after the restored point. To take all keys back to that point, "
                     + $"stop {name}, move its data directories away, and start it empty. To keep {name} with its "
-                    + $"keys, run kvstore shard recover {_own.Self}.");
+                    + $"keys, run kvstore shard recover {_own.Self}.{warning}");
             }
 
             Add(map);

@@ -315,7 +315,8 @@ internal sealed class DisasterOperator(
         var members = maps.MaxBy(map => (map.IsConfirmed, !map.IsCopy, map.Generations.Count))?.MemberNames ?? [];
         var lost = maps.SelectMany(map => map.Shards).Except(ListedNames).Union(removed.Except(members)).ToList();
         maps.RemoveAll(map => !members.Contains(map.Self) && map.Self != named?.Name);
-        if (maps is [] || (named is null && lost is []))
+        var unaware = LostSlots.FindUnaware(maps, name => Find(name)!.Options.Shards.Select(address => address.Name));
+        if (maps is [] || (named is null && lost is []) || unaware is not null)
         {
             return;
         }

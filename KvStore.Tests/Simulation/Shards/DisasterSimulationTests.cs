@@ -34,6 +34,7 @@ public sealed class DisasterSimulationTests
     [InlineData(8_003_715)] // Restored shards come from two histories, and none of them serves.
     [InlineData(9_001_109)] // A shard that was declared lost is restored, with old keys of slots that are lost again.
     [InlineData(10_006_325)] // Restored shards come from two histories that have no member in common.
+    [InlineData(11_008_679)] // A shard is declared lost while a restored one does not know the only survivor.
     public void Shards_recover_from_a_rare_sequence(int seed) => Assert.Null(Run(seed, InjectedBug.None).Failure);
 
     [Theory]

@@ -194,7 +194,14 @@ internal sealed class ShardRecoverCommand : ClusterCommand
             }
         }
 
-        return [.. shards.Intersect(others)];
+        var remaining = shards.Intersect(others).ToList();
+        return LostSlots.FindUnaware(remaining.ConvertAll(shard => shard.Map), GetListed) is { } unaware
+            ? throw new CliException(
+                $"{unaware} is restored, and knows none of the shards that serve. List all shards in its SHARDS, "
+                + "restart it, and run the command again.")
+            : remaining;
+
+        IEnumerable<string> GetListed(string name) => shards.Find(shard => shard.Map.Self == name)!.Info.Peers.Keys;
 
         bool IsKnown(string name) => best.FindMember(name) is not null;
 

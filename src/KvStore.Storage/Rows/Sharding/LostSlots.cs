@@ -21,4 +21,16 @@ public static class LostSlots
 
         return heirs.ToDictionary(heir => heir, heir => new SlotSet(slot => owners[slot] == heir));
     }
+
+    /// <summary>Returns a restored shard that knows none of those that serve; null if there is none.</summary>
+    /// <remarks>With any consent, it would begin a new generation, which stops the others for good.</remarks>
+    /// <param name="maps">The maps of all shards that remain.</param>
+    /// <param name="getListed">Returns the names in a shard's <c>SHARDS</c>.</param>
+    public static string? FindUnaware(IReadOnlyList<SlotMap> maps, Func<string, IEnumerable<string>> getListed)
+    {
+        var serving = maps.Where(map => map.IsConfirmed).Select(map => map.Self).ToList();
+        return maps.FirstOrDefault(map => serving is not []
+            && map is { IsConfirmed: false, IsCopy: false }
+            && !map.MemberNames.Concat(getListed(map.Self)).Intersect(serving).Any())?.Self;
+    }
 }

@@ -105,7 +105,8 @@ internal sealed class MapConfirmation(MoveContext context)
         if (survey.Others.Find(other => !other.HasMembersOf(map)) is { } unaware)
         {
             return $"{unaware.Self} has yet to record the same shards as {map.Self}. If that lasts, upgrade and start "
-                + "all of its nodes, and run any interrupted kvstore shard command again.";
+                + $"all of its nodes, make sure that they reach {map.Self}, and run any interrupted kvstore shard "
+                + "command again.";
         }
 
         var first = map.MemberNames.First();

@@ -100,7 +100,7 @@ internal sealed class DisasterOperator(
             MaxSyncMs = world.Pick(1, 1, 50),
         };
         nodes.Options = nodes.Options with { WriteQuorum = null };
-        var shard = new SimulatedShard(nodes, options);
+        var shard = new SimulatedShard(nodes, options) { HasSurvivors = Current.Exists(other => other.IsConfirmed) };
         world.Trace($"{shard} starts with {backup?.ToString() ?? "no data"}");
         if (backup is not null)
         {

@@ -78,10 +78,13 @@ internal sealed class DisasterOracle(World world, List<SimulatedShard> shards)
             || (map.Move is { Phase: MovePhase.HandedOver } or { IsImport: true, SourceIndex: > 0 }
                 && map.Move.Slots.Contains(slot)));
 
-    // The operator has given up the keys of a shard that was declared lost, unless it has been added again since.
-    private static bool IsGivenUp(SlotMap restored, SlotMap owner) =>
-        owner.FindMember(restored.Self) is { IsLost: true } lost
-        && !(restored.DescendsFrom(owner) && restored.FindMember(restored.Self)?.Version > lost.Version);
+    // The operator has given up the keys of a restored shard that has been left behind, or that was declared lost and
+    // has not been added again. Serving them would revert later writes.
+    private static bool IsGivenUp(SimulatedShard shard, SlotMap restored, SlotMap owner) =>
+        shard.HasSurvivors || shard.IsAbandoned
+            ? !owner.MemberNames.Contains(shard.Name)
+            : owner.FindMember(shard.Name) is { IsLost: true } lost
+                && !(restored.DescendsFrom(owner) && restored.FindMember(shard.Name)?.Version > lost.Version);
 
     private static string Read(ExpectedState state, int slot) =>
         state.Find(Keys[slot]).Value is { } value ? KeyName.ToText(value.Span) : "";
@@ -127,7 +130,7 @@ internal sealed class DisasterOracle(World world, List<SimulatedShard> shards)
             var isOverlooked = !hasData
                 && HasWholeCopy(state, slot)
                 && !HasPartner(other, entry, state)
-                && (other.IsConfirmed || !IsGivenUp(state.Catalog.Slots!, after.Catalog.Slots!));
+                && (other.IsConfirmed || !IsGivenUp(other, state.Catalog.Slots!, after.Catalog.Slots!));
             if (isOverlooked && !shards.Exists(old => old.RetiredAt >= GetOldestAnswerTime(entry)))
             {
                 return $"Durability: {shard} serves slot {slot} empty, although {other} has its keys.";

@@ -35,6 +35,7 @@ public sealed class DisasterSimulationTests
     [InlineData(9_001_109)] // A shard that was declared lost is restored, with old keys of slots that are lost again.
     [InlineData(10_006_325)] // Restored shards come from two histories that have no member in common.
     [InlineData(11_008_679)] // A shard is declared lost while a restored one does not know the only survivor.
+    [InlineData(12_005_576)] // An abandoned shard is restored alone, with old keys of slots that are lost.
     public void Shards_recover_from_a_rare_sequence(int seed) => Assert.Null(Run(seed, InjectedBug.None).Failure);
 
     [Theory]

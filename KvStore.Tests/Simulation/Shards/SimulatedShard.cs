@@ -29,6 +29,9 @@ internal sealed class SimulatedShard(World world, ShardOptions options)
     /// <summary>Whether it is restored from a shard that the restored cluster had left behind.</summary>
     public bool IsAbandoned { get; set; }
 
+    /// <summary>Whether others served when it started, so that they decide whether it is a member.</summary>
+    public bool HasSurvivors { get; init; }
+
     /// <summary>The slots that the operator has let it serve empty.</summary>
     public HashSet<int> AcceptedSlots { get; } = [];
 

@@ -1,3 +1,5 @@
+using System.Text.Json.Nodes;
+
 namespace KvStore.Tests.Hosting;
 
 /// <summary>Tests where the nodes keep their data, in run mode and when published, without starting any node.</summary>
@@ -103,13 +105,29 @@ public sealed class DataLocationTests : IDisposable
         Assert.Contains("deploy/helm/kvstore", error.Message, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task Every_URI_in_the_manifest_encodes_the_password()
+    {
+        var path = Path.Combine(_appHostDirectory.Path, "manifest.json");
+        var builder = CreateBuilder("--operation", "publish", "--step", "publish-manifest", "--output-path", path);
+        var cluster = builder.AddKvStore("shop");
+        builder.AddContainer("app", "app").WithReference(cluster).WithReference(cluster.AddDatabase("cache"));
+
+        await builder.Build().RunAsync();
+
+        var variables = JsonNode.Parse(await File.ReadAllTextAsync(path))!["resources"]!["app"]!["env"]!;
+        Assert.All(
+            ["SHOP_URI", "SHOP_HTTPURI", "CACHE_URI"],
+            name => Assert.Contains(":{shop-password-uri-encoded.value}@", $"{variables[name]}"));
+    }
+
     private IDistributedApplicationBuilder CreateBuilder(params string[] arguments)
     {
         // This loads the assembly whose metadata locates the nodes' binaries.
         _ = System.Reflection.Assembly.Load("KvStore.AppHost");
         return DistributedApplication.CreateBuilder(new DistributedApplicationOptions
         {
-            Args = arguments,
+            Args = ["--KvStore:Isolated=false", .. arguments],
             DisableDashboard = true,
             ProjectDirectory = _appHostDirectory.Path,
         });

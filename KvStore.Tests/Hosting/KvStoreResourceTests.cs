@@ -103,6 +103,7 @@ public sealed class KvStoreResourceTests
     public async Task WithHostPort_sets_the_port_of_the_connection_string()
     {
         await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        builder.Configuration["KvStore:Isolated"] = "false";
 
         var cluster = builder.AddKvStore("shop").WithHostPort(6379);
 

@@ -19,7 +19,8 @@ public sealed class ShopFixture : IAsyncLifetime
         Redis = await ConnectionMultiplexer.ConnectAsync($"{connectionString},allowAdmin=true,connectTimeout=60000");
     }
 
-    public Task ResetAsync() => Redis.GetServers()[0].FlushAllDatabasesAsync();
+    // With shards, there is one server for each.
+    public Task ResetAsync() => Task.WhenAll(Redis.GetServers().Select(server => server.FlushAllDatabasesAsync()));
 
     public async Task DisposeAsync()
     {

@@ -12,10 +12,10 @@ var offerCacheOptions = new DistributedCacheEntryOptions { AbsoluteExpirationRel
 var builder = WebApplication.CreateBuilder(args);
 builder.Services.AddOpenTelemetry().WithTracing(tracing => tracing.AddAspNetCoreInstrumentation()).UseOtlpExporter();
 
-// A failover is only a pause, so the shop needs no retries. Its timeout must outlast that pause.
-builder.AddRedisClient("kvstore", configureOptions: options => options.AsyncTimeout = 20_000);
+// A failover is only a pause, so the shop needs no retries. The connection strings have a timeout that outlasts it.
+builder.AddRedisClient("kvstore");
 builder.Services.AddStackExchangeRedisCache(
-    cache => cache.Configuration = $"{builder.Configuration.GetConnectionString("cache")},asyncTimeout=20000");
+    cache => cache.Configuration = builder.Configuration.GetConnectionString("cache"));
 builder.Services.AddSession();
 
 var app = builder.Build();

@@ -322,6 +322,11 @@ internal static class ClusterResourceExtensions
         {
             await annotation.Callback(context);
         }
+
+        if (node.Cluster.IsIsolated)
+        {
+            TestIsolation.RedirectBackups(node.Cluster.Root, variables);
+        }
     }
 
     private static void EnableRedisTls(KvStoreResource cluster, IResourceBuilder<ExecutableResource> program)
@@ -362,12 +367,18 @@ internal static class ClusterResourceExtensions
         var configuration = services.GetRequiredService<IConfiguration>();
         var dashboard = GetDashboardUrl(configuration);
         var token = configuration["AppHost:BrowserToken"];
+        var password = cluster.PasswordParameter;
+        var hasPassword = password is not null && await password.GetValueAsync(cancellationToken) is [_, ..];
         var message = new ReadyMessage(
             cluster.PrimaryEndpoint.Url,
             cluster.HttpEndpoint.Url,
             (await cluster.Page.LoginLink.GetValueAsync(cancellationToken))!,
             dashboard is null || string.IsNullOrEmpty(token) ? dashboard : $"{dashboard}/login?t={token}",
-            (await cluster.PollAsync(cancellationToken)).Leader?.Status?.SimulatedLag);
+            (await cluster.PollAsync(cancellationToken)).Leader?.Status?.SimulatedLag)
+        {
+            PasswordSource = hasPassword ? $"the parameter {password!.Name}, which the dashboard shows" : null,
+            IsSharded = cluster.ShardName is not null,
+        };
         services.GetRequiredService<ILoggerFactory>().CreateLogger(cluster.Name).LogInformation("{Message}", message);
     }
 

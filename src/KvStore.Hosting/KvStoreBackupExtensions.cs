@@ -6,7 +6,7 @@ namespace Aspire.Hosting;
 /// <summary>Configures the backups of a KvStore cluster.</summary>
 public static class KvStoreBackupExtensions
 {
-    private const string UrlSetting = "BACKUP_URL";
+    internal const string UrlSetting = "BACKUP_URL";
 
     /// <summary>Enables scheduled snapshots and continuous archiving of the log, for point-in-time restore.</summary>
     /// <param name="cluster">The cluster.</param>
@@ -16,6 +16,7 @@ public static class KvStoreBackupExtensions
     /// </param>
     /// <remarks>
     /// For S3, the nodes read the standard <c>AWS_*</c> variables. Set them on the cluster with <c>WithEnvironment</c>.
+    /// In a test, the backups go to a temporary directory instead, unless <c>KvStore:Isolated</c> is false.
     /// </remarks>
     /// <exception cref="ArgumentException"><paramref name="url"/> is empty.</exception>
     [AspireExportIgnore(Reason = "Other languages call the overload that takes a string or a parameter.")]

@@ -2,6 +2,7 @@ using Aspire.Hosting.ApplicationModel;
 using KvStore.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
 
 namespace Aspire.Hosting;
 
@@ -29,6 +30,7 @@ public static class KvStoreBuilderExtensions
             PasswordParameter = password?.Resource ?? builder.AddGeneratedSecret($"{name}-password"),
             IsPasswordGenerated = password is null,
             SecretParameter = builder.AddGeneratedSecret($"{prefix}cluster-secret"),
+            IsIsolated = TestIsolation.IsEnabled(builder),
             FollowerCount = DefaultFollowers,
             CreateDataMount = node => KvStoreDataExtensions.CreateVolumeMount(node, name: null),
         };
@@ -44,6 +46,7 @@ public static class KvStoreBuilderExtensions
             }
 
             ValidateWriteQuorum(resource);
+            OrleansProviders.UseRedis(start.Model);
             return Task.CompletedTask;
         });
         return cluster;
@@ -103,11 +106,12 @@ public static class KvStoreBuilderExtensions
     /// <summary>Sets the port of the primary endpoint for Redis clients, which the connection string names.</summary>
     /// <param name="cluster">The cluster.</param>
     /// <param name="port">The port on the host. If null, a free port is chosen at each start.</param>
+    /// <remarks>A test gets a free port all the same, unless <c>KvStore:Isolated</c> is false.</remarks>
     [AspireExport]
     public static IResourceBuilder<KvStoreResource> WithHostPort(
         this IResourceBuilder<KvStoreResource> cluster, int? port)
     {
-        cluster.Resource.PrimaryEndpoint.EndpointAnnotation.Port = port;
+        cluster.Resource.PrimaryEndpoint.EndpointAnnotation.Port = cluster.Resource.IsIsolated ? null : port;
         return cluster;
     }
 
@@ -197,6 +201,13 @@ public static class KvStoreBuilderExtensions
         KvStoreResource cluster, InitializeResourceEvent initialize, CancellationToken cancellationToken)
     {
         await MarkAsRunningAsync(cluster, initialize, cancellationToken);
+        if (cluster is { IsRoot: true, IsIsolated: true })
+        {
+            initialize.Logger.LogInformation(
+                "This run has temporary data and backups, and a free port. To use the configured ones, pass {Option}",
+                $"--{TestIsolation.Key}=false");
+        }
+
         if (cluster is { IsRoot: true, IsDataTemporary: true })
         {
             var lifetime = initialize.Services.GetRequiredService<IHostApplicationLifetime>();

@@ -14,6 +14,7 @@ public static partial class KvStoreDataExtensions
     /// <remarks>
     /// In run mode the volume is the directory <c>kvstore/{name}</c> in the user's local application data. A published
     /// cluster has one volume per node: <c>{name}-{node ID}</c>, or <c>{node's resource name}-data</c> by default.
+    /// A test gets temporary data all the same, unless <c>KvStore:Isolated</c> is false.
     /// </remarks>
     /// <exception cref="ArgumentException">
     /// <paramref name="name"/> is a path, or names a directory next to the AppHost that contains a cluster's data.
@@ -38,7 +39,10 @@ public static partial class KvStoreDataExtensions
     /// <param name="cluster">The cluster.</param>
     /// <param name="source">The directory. A relative path starts at the AppHost's directory.</param>
     /// <param name="isReadOnly">Must be false, because a node writes to its store even to hold an election.</param>
-    /// <remarks>The containers of a published cluster run as user 1654, who needs write access to it.</remarks>
+    /// <remarks>
+    /// The containers of a published cluster run as user 1654, who needs write access to it. A test gets temporary
+    /// data all the same, unless <c>KvStore:Isolated</c> is false.
+    /// </remarks>
     /// <exception cref="ArgumentException"><paramref name="source"/> is empty.</exception>
     [AspireExport]
     public static IResourceBuilder<KvStoreResource> WithDataBindMount(
@@ -62,6 +66,11 @@ public static partial class KvStoreDataExtensions
         string path,
         Func<KvStoreNodeResource, ContainerMountAnnotation> createMount)
     {
+        if (cluster.Resource.IsIsolated)
+        {
+            return cluster;
+        }
+
         cluster.Resource.IsDataTemporary = false;
         cluster.Resource.DataPath = path;
         cluster.Resource.CreateDataMount = createMount;

@@ -124,6 +124,7 @@ public sealed class AppHostCluster : Cluster<NodeEndpoint>, IAsyncDisposable
     {
         var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(
         [
+            "--KvStore:Isolated=false",
             $"--Data:Path={dataPath}",
             $"--Parameters:cluster-secret={ClusterSecret}",
             "--Parameters:max-delay-ms=0",

@@ -10,16 +10,28 @@ public sealed record ReadyMessage(string RedisUrl, string HttpUrl, string PageLi
 {
     private const int GlideTimeoutMs = 250;
 
+    // The message goes to logs, so it does not have the password itself.
+    private const string Placeholder = "PASSWORD";
+
+    /// <summary>Where the password is, such as "the parameter x"; null if clients need none.</summary>
+    public string? PasswordSource { get; init; }
+
+    /// <summary>Whether the cluster has shards.</summary>
+    public bool IsSharded { get; init; }
+
     /// <summary>
     /// <see cref="RedisUrl"/> as a connection string for StackExchange.Redis, which accepts no URL. It is unchanged if
     /// the operator has configured something other than a Redis URL.
     /// </summary>
     public string ConnectionString => (Uri.TryCreate(RedisUrl, UriKind.Absolute, out var url) ? url : null) switch
     {
-        { Scheme: "redis", Host.Length: > 0 } plain => plain.Authority,
-        { Scheme: "rediss", Host.Length: > 0 } secure => $"{secure.Authority},ssl=true",
+        { Scheme: "redis", Host.Length: > 0 } plain => $"{plain.Authority}{Options}",
+        { Scheme: "rediss", Host.Length: > 0 } secure => $"{secure.Authority},ssl=true{Options}",
         _ => RedisUrl,
     };
+
+    private string Options =>
+        (PasswordSource is null ? "" : $",password={Placeholder}") + RedisClientOptions.Format(IsSharded);
 
     /// <summary>Returns the message as a block of lines, with an empty one before and after it.</summary>
     public override string ToString()
@@ -33,17 +45,24 @@ public sealed record ReadyMessage(string RedisUrl, string HttpUrl, string PageLi
                 + "that still apply: raise its requestTimeout.";
         }
 
+        var password = PasswordSource is null
+            ? ""
+            : $"{Environment.NewLine}  Password       Replace {Placeholder} with {PasswordSource}.";
         return $"""
 
             KvStore is ready.
 
-              Redis          {RedisUrl}
+              Redis          {WithCredentials(RedisUrl)}
               Redis in .NET  {ConnectionString}
-              HTTP           {HttpUrl}
+              HTTP           {WithCredentials(HttpUrl)}{password}
+              Status         kvstore status --node {HttpUrl}
               Cluster page   {PageLink}
               Dashboard      {DashboardLink ?? "none"}
               Simulated lag  {lag}
 
             """;
     }
+
+    private string WithCredentials(string url) =>
+        PasswordSource is null ? url : url.Replace("://", $"://default:{Placeholder}@", StringComparison.Ordinal);
 }

@@ -19,7 +19,7 @@ public sealed class KvStoreDatabaseResource
     public int Number { get; }
 
     /// <summary>The URI of the database: <c>redis://:password@host:port/1</c>.</summary>
-    public ReferenceExpression UriExpression => ReferenceExpression.Create($"{Parent.UriExpression}/{NumberText}");
+    public ReferenceExpression UriExpression => Parent.CreateUri(Parent.PrimaryEndpoint, user: "", $"/{NumberText}");
 
     /// <summary>The cluster's connection string, followed by <c>defaultDatabase=1</c>.</summary>
     public ReferenceExpression ConnectionStringExpression =>

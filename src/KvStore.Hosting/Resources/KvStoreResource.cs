@@ -63,7 +63,8 @@ public sealed class KvStoreResource
 
     /// <summary>
     /// A StackExchange.Redis connection string for the primary endpoint: <c>host:port,password=…</c>, followed by
-    /// <c>ssl=true</c> if TLS is enabled. With shards it names each primary endpoint, so that any may be down.
+    /// <c>ssl=true</c> if TLS is enabled, and by a timeout that outlasts a failover. With shards it names each primary
+    /// endpoint, so that any may be down, and has <c>allowAdmin=true</c> for the client's health check.
     /// </summary>
     public ReferenceExpression ConnectionStringExpression
     {
@@ -83,6 +84,7 @@ public sealed class KvStoreResource
 
             var tls = PrimaryEndpoint.GetTlsValue(ReferenceExpression.Create($",ssl=true"), ReferenceExpression.Empty);
             text.Append($"{tls}");
+            text.AppendLiteral(RedisClientOptions.Format(isSharded: ShardName is not null));
             return text.Build();
         }
     }
@@ -132,6 +134,9 @@ public sealed class KvStoreResource
     /// <summary>Whether <see cref="DataPath"/> is deleted when the application stops.</summary>
     internal bool IsDataTemporary { get => IsRoot ? field : Root.IsDataTemporary; set; } = true;
 
+    /// <summary>Whether the configured data, backups and host port are left alone, as in a test.</summary>
+    internal bool IsIsolated { get => IsRoot ? field : Root.IsIsolated; init; }
+
     /// <summary>Whether the nodes' containers share a volume for backups.</summary>
     internal bool HasBackupVolume { get; set; }
 
@@ -151,12 +156,14 @@ public sealed class KvStoreResource
         yield return new("HttpUri", HttpUriExpression);
     }
 
-    private ReferenceExpression CreateUri(EndpointReference endpoint, string user)
+    /// <summary>Creates the URI of an endpoint, with the credentials.</summary>
+    /// <remarks>Do not nest the result in another expression, or a manifest loses the password's encoding.</remarks>
+    internal ReferenceExpression CreateUri(EndpointReference endpoint, string user, string path = "")
     {
         var scheme = endpoint.Property(EndpointProperty.Scheme);
         var address = endpoint.Property(EndpointProperty.HostAndPort);
         return PasswordParameter is null
-            ? ReferenceExpression.Create($"{scheme}://{address}")
-            : ReferenceExpression.Create($"{scheme}://{user}:{PasswordParameter:uri}@{address}");
+            ? ReferenceExpression.Create($"{scheme}://{address}{path}")
+            : ReferenceExpression.Create($"{scheme}://{user}:{PasswordParameter:uri}@{address}{path}");
     }
 }

@@ -78,14 +78,6 @@ internal sealed class DisasterOracle(World world, List<SimulatedShard> shards)
             || (map.Move is { Phase: MovePhase.HandedOver } or { IsImport: true, SourceIndex: > 0 }
                 && map.Move.Slots.Contains(slot)));
 
-    // The operator has given up the keys of a restored shard that has been left behind, or that was declared lost and
-    // has not been added again. Serving them would revert later writes.
-    private static bool IsGivenUp(SimulatedShard shard, SlotMap restored, SlotMap owner) =>
-        shard.HasSurvivors || shard.IsAbandoned
-            ? !owner.MemberNames.Contains(shard.Name)
-            : owner.FindMember(shard.Name) is { IsLost: true } lost
-                && !(restored.DescendsFrom(owner) && restored.FindMember(shard.Name)?.Version > lost.Version);
-
     private static string Read(ExpectedState state, int slot) =>
         state.Find(Keys[slot]).Value is { } value ? KeyName.ToText(value.Span) : "";
 
@@ -140,6 +132,18 @@ internal sealed class DisasterOracle(World world, List<SimulatedShard> shards)
         return shard.IsAbandoned ? $"Durability: {shard} reverts slot {slot} to '{Read(after, slot)}'."
             : hasData || shard.AcceptedSlots.Contains(slot) ? null
             : $"Durability: {shard} serves slot {slot} empty, without the operator's consent.";
+    }
+
+    // The operator has given up the keys of a restored shard that has been left behind, or that was declared lost and
+    // has not been added again. Serving them would revert later writes.
+    private bool IsGivenUp(SimulatedShard shard, SlotMap restored, SlotMap owner)
+    {
+        var isLeftBehind = (shard.HasSurvivors || shard.IsAbandoned)
+            && !owner.MemberNames.Contains(shard.Name)
+            && !Current.Any(other => other.IsConfirmed && other.StoredMap!.MemberNames.Contains(shard.Name));
+        return isLeftBehind
+            || (owner.FindMember(shard.Name) is { IsLost: true } lost
+                && !(restored.DescendsFrom(owner) && restored.FindMember(shard.Name)?.Version > lost.Version));
     }
 
     private bool IsSafeElsewhere(SimulatedShard shard, int slot, Entry entry, ExpectedState before) =>

@@ -226,6 +226,7 @@ services:
       PUBLIC_URL: http://localhost:${WEB_PORT:-8010}
       PRIMARY_URL: http://localhost:${PRIMARY_PORT:-8090}
       PRIMARY_REDIS_URL: redis://localhost:${PRIMARY_REDIS_PORT:-6390}
+      REDIS_PASSWORD: ${REDIS_PASSWORD:-}
     ports:
     - ${BIND_ADDRESS:-127.0.0.1}:${WEB_PORT:-8010}:8010
     volumes:

@@ -73,6 +73,7 @@ internal static class ComposePublisher
         SetVariable(cluster.Page, "PUBLIC_URL", GetUrl(cluster.Page.HttpEndpoint));
         SetVariable(cluster.Page, "PRIMARY_URL", GetUrl(cluster.HttpEndpoint));
         SetVariable(cluster.Page, "PRIMARY_REDIS_URL", GetUrl(cluster.PrimaryEndpoint));
+        SetVariable(cluster.Page, "REDIS_PASSWORD", "${REDIS_PASSWORD:-}");
 
         // Clients on the host use the mapped ports, and the other shards the service's own.
         static string DescribeShard(KvStoreResource shard, int index) =>

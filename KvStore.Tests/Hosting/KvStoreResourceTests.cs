@@ -112,6 +112,17 @@ public sealed class KvStoreResourceTests
     }
 
     [Fact]
+    public async Task A_test_does_not_get_the_data_volume_even_if_it_keeps_the_ports()
+    {
+        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(
+            ["DcpPublisher:RandomizePorts=false"]);
+
+        var cluster = builder.AddKvStore("shop").WithDataVolume("development").Resource;
+
+        Assert.DoesNotContain("development", $"{(await builder.GetEnvironmentAsync(cluster.Nodes[0]))["DATA_DIR"]}");
+    }
+
+    [Fact]
     public async Task The_addresses_that_the_log_stores_contain_no_port()
     {
         await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();

@@ -121,6 +121,7 @@ public sealed class OwnApplicationTests(OwnApplicationTests.Application shop)
             ]);
             builder.Services.AddLogging(logging => logging.ClearProviders().AddProvider(this));
             var kvstore = builder.CreateResourceBuilder<KvStoreResource>("kvstore").WithHostPort(HostPort);
+            builder.CreateResourceBuilder(kvstore.Resource.Shards[1].Nodes[0]).WithEnvironment("DATA_DIR", Folder.Path);
             var orleans = builder.AddOrleans("orleans")
                 .WithClustering(kvstore)
                 .WithGrainStorage("carts", kvstore.AddDatabase("cache"))
@@ -136,7 +137,7 @@ public sealed class OwnApplicationTests(OwnApplicationTests.Application shop)
             Variables = configuration.EnvironmentVariables.ToDictionary();
         }
 
-        public async Task DisposeAsync() => await App.DisposeAsync();
+        public Task DisposeAsync() => App?.DisposeAsync().AsTask() ?? Task.CompletedTask;
 
         public void Dispose() => Folder.Dispose();
 

@@ -44,6 +44,15 @@ public sealed class ReadyAnnouncerTests
         Assert.DoesNotContain("dashboard-token", log, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task The_addresses_show_where_the_password_goes()
+    {
+        var log = await AnnounceAsync(ReadOptions(webToken: null) with { HasPassword = true }, pollsWithoutLeader: 0);
+
+        Assert.Contains("redis://default:PASSWORD@primary", log, StringComparison.Ordinal);
+        Assert.Contains("the value of REDIS_PASSWORD", log, StringComparison.Ordinal);
+    }
+
     // At least 30 s of fake time pass between two polls.
     private static async Task<string> AnnounceAsync(WebOptions options, int pollsWithoutLeader)
     {

@@ -322,11 +322,6 @@ internal static class ClusterResourceExtensions
         {
             await annotation.Callback(context);
         }
-
-        if (node.Cluster.IsIsolated)
-        {
-            TestIsolation.RedirectBackups(node.Cluster.Root, variables);
-        }
     }
 
     private static void EnableRedisTls(KvStoreResource cluster, IResourceBuilder<ExecutableResource> program)

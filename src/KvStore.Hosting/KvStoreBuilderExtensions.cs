@@ -45,6 +45,11 @@ public static class KvStoreBuilderExtensions
                 resource.ThrowIfDeployedToKubernetes(start.Model);
             }
 
+            if (resource.IsIsolated)
+            {
+                TestIsolation.RedirectFiles(resource);
+            }
+
             ValidateWriteQuorum(resource);
             OrleansProviders.UseRedis(start.Model);
             return Task.CompletedTask;

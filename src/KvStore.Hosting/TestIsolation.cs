@@ -22,12 +22,24 @@ internal static class TestIsolation
         return builder.ExecutionContext.IsRunMode && builder.Configuration.GetValue(Key, isTest);
     }
 
-    /// <summary>Sends a node's backups, if it makes any, to the cluster's temporary directory.</summary>
-    /// <remarks>Among the developer's backups, they would be the latest point to restore.</remarks>
-    public static void RedirectBackups(KvStoreResource cluster, Dictionary<string, object> variables)
+    /// <summary>Keeps the nodes' data and backups in the temporary directory, however they were configured.</summary>
+    /// <remarks>Call this once the model is complete, so that it has the last word.</remarks>
+    public static void RedirectFiles(KvStoreResource cluster)
     {
+        foreach (var node in cluster.Shards.SelectMany(shard => shard.AllNodes))
+        {
+            node.Annotations.Add(new EnvironmentCallbackAnnotation(variables => Redirect(node, variables)));
+        }
+    }
+
+    // Among the developer's backups, those of a test would be the latest point to restore.
+    private static void Redirect(KvStoreNodeResource node, Dictionary<string, object> variables)
+    {
+        variables["DATA_DIR"] = node.DataPath;
+
         // The empty value overrides a variable that the node would inherit from the test's environment.
         var hasBackups = variables.GetValueOrDefault(KvStoreBackupExtensions.UrlSetting) is not (null or "");
-        variables[KvStoreBackupExtensions.UrlSetting] = hasBackups ? Path.Combine(cluster.DataPath, "backups") : "";
+        variables[KvStoreBackupExtensions.UrlSetting] =
+            hasBackups ? Path.Combine(node.Cluster.Root.DataPath, "backups") : "";
     }
 }

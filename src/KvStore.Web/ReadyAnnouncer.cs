@@ -12,6 +12,8 @@ internal sealed class ReadyAnnouncer(
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan SlowStartTime = TimeSpan.FromSeconds(30);
 
+    public Func<bool> IsSharded { get; init; } = static () => false;
+
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         if (options is not { PublicUrl: { } page, PrimaryUrl: { } http, PrimaryRedisUrl: { } redis })
@@ -42,7 +44,11 @@ internal sealed class ReadyAnnouncer(
 
         // This lets the nodes finish logging their election, so that the message stays in view.
         await Task.Delay(PollInterval, time, stoppingToken);
-        output.WriteLine(new ReadyMessage(redis, http, pageLink, dashboardLink, leader.SimulatedLag));
+        output.WriteLine(new ReadyMessage(redis, http, pageLink, dashboardLink, leader.SimulatedLag)
+        {
+            PasswordSource = options.HasPassword ? "the value of REDIS_PASSWORD" : null,
+            IsSharded = IsSharded(),
+        });
     }
 
     // If WEB_TOKEN is set, no token is printed.

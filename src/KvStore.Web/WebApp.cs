@@ -49,7 +49,10 @@ internal static partial class WebApp
         builder.Services.AddHostedService(provider =>
         {
             var monitor = provider.GetRequiredService<ClusterMonitor>();
-            return new ReadyAnnouncer(options, () => monitor.Current, TimeProvider.System, Console.Out);
+            return new ReadyAnnouncer(options, () => monitor.Current, TimeProvider.System, Console.Out)
+            {
+                IsSharded = () => monitor.Shards is not null,
+            };
         });
         builder.Services.AddRazorComponents()
             .AddInteractiveServerComponents()

@@ -63,6 +63,14 @@ eventually() {
   done
 }
 
+# Succeeds if nothing listens on the AppHost's ports.
+ports_free() {
+  local port
+  for port in {8000..8005} {6380..6385} 6390 8090 8010 18888; do
+    ! (exec 3<>"/dev/tcp/localhost/$port") 2>/dev/null || return 1
+  done
+}
+
 # run_tests SECONDS [ARGUMENTS...]: runs `dotnet test`, and adds its results to the totals. A skipped test is a failure.
 run_tests() {
   local results code report total=0 succeeded=0

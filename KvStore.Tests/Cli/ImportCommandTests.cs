@@ -145,6 +145,7 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
     }
 
     [Fact]
+    [Trait(Needs.Trait, Needs.Certificates)]
     public async Task Another_cluster_is_imported_with_a_password_over_TLS()
     {
         using var authority = new TestCertificateAuthority("test authority");

@@ -12,8 +12,8 @@ internal static class KvStoreCli
     public static async Task<CliResult> RunAsync(
         string[] args, Dictionary<string, string?> environment, CancellationToken interrupt = default)
     {
-        var output = new StringWriter();
-        var error = new StringWriter();
+        var output = new StringWriter { NewLine = "\n" };
+        var error = new StringWriter { NewLine = "\n" };
         var synchronizedError = TextWriter.Synchronized(error);
 
         // A healthy node on a busy machine must never be mistaken for an unreachable one.

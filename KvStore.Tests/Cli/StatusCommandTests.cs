@@ -91,7 +91,7 @@ public sealed class StatusCommandTests
             result => result.Output.Contains("Backups: the archive is 0 s behind", StringComparison.Ordinal));
     }
 
-    [Fact]
+    [UnixFact("symbolic links that any user may create")]
     public async Task Backups_whose_target_has_never_responded_show_an_unknown_snapshot_age()
     {
         using var folder = new TemporaryFolder();
@@ -159,6 +159,7 @@ public sealed class StatusCommandTests
     }
 
     [Fact]
+    [Trait(Needs.Trait, Needs.Certificates)]
     public async Task A_private_certificate_authority_is_trusted_only_if_it_is_named()
     {
         using var authority = new TestCertificateAuthority("test authority");

@@ -39,6 +39,7 @@ public sealed partial class MonitoringFilesTests
     }
 
     [Fact]
+    [Trait(Needs.Trait, Needs.Certificates)]
     public async Task The_rules_the_dashboard_and_the_reference_name_the_metrics_that_are_exported()
     {
         var dashboard = JsonNode.Parse(ReadFile("grafana/dashboards/kvstore.json"))!;

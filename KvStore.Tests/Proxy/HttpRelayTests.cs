@@ -85,6 +85,7 @@ public sealed class HttpRelayTests
     }
 
     [Fact]
+    [Trait(Needs.Trait, Needs.Certificates)]
     public async Task Both_hops_can_use_TLS_and_a_client_cannot_open_the_replication_stream()
     {
         using var authority = new TestCertificateAuthority("trusted authority");

@@ -285,6 +285,7 @@ public sealed class RecoveryTests
     }
 
     [Fact]
+    [Trait(Needs.Trait, Needs.Certificates)]
     public async Task An_attempt_that_has_been_superseded_publishes_nothing()
     {
         await using var test = await AdmissionScenario.StartAsync("node", password: "", secret: "");

@@ -203,6 +203,7 @@ public sealed class RedisFailoverTests
     [Theory]
     [InlineData("")]
     [InlineData("runtime")]
+    [Trait(Needs.Trait, Needs.Certificates)]
     public async Task Sessions_move_over_TLS(string sockets)
     {
         using var authority = new TestCertificateAuthority("trusted authority");

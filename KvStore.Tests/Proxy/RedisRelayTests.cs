@@ -132,6 +132,7 @@ public sealed class RedisRelayTests(ProxiedCluster shared) : IClassFixture<Proxi
     [InlineData(true, "")]
     [InlineData(true, "runtime")]
     [Trait(Speed.Trait, Speed.Medium)]
+    [Trait(Needs.Trait, Needs.Certificates)]
     public async Task A_client_can_send_a_huge_pipeline_before_it_reads(bool usesTls, string sockets)
     {
         const int Count = 20;
@@ -173,6 +174,7 @@ public sealed class RedisRelayTests(ProxiedCluster shared) : IClassFixture<Proxi
     [InlineData("proxy runtime")]
     [InlineData("node")]
     [Trait(Speed.Trait, Speed.Medium)]
+    [Trait(Needs.Trait, Needs.Certificates)]
     public async Task A_client_that_reads_late_gets_every_reply_from_a_server_that_stops(string kind)
     {
         const int Count = 200;

@@ -9,14 +9,9 @@ namespace KvStore.Tests.Replication;
 [Trait(Speed.Trait, Speed.Slow)]
 public sealed class StuckSocketThreadTests
 {
-    [Fact]
+    [LinuxFact("socket threads")]
     public async Task A_leader_with_a_stuck_socket_thread_gives_up_leadership_until_the_thread_recovers()
     {
-        if (!OperatingSystem.IsLinux())
-        {
-            return; // Other systems have no socket threads.
-        }
-
         await using var cluster = await TestCluster.StartAsync(new() { Size = 3 });
         var status = cluster.Leader.Services.GetRequiredService<NodeStatus>();
         var recovered = new TaskCompletionSource();

@@ -59,14 +59,9 @@ public sealed class WatchdogTests : IDisposable
         await WaitForRecoveryAsync(watchdog);
     }
 
-    [Fact]
+    [LinuxFact("socket threads")]
     public async Task A_stuck_socket_thread_is_reported_long_before_the_process_exits()
     {
-        if (!OperatingSystem.IsLinux())
-        {
-            return; // Other systems have no socket threads.
-        }
-
         using var watchdog = StartWatchdog(_sockets);
         using var work = new StuckWork(isBusy: false);
         _sockets.Pollers[0].Post(work); // It is reported first if another thread has had no CPU either.

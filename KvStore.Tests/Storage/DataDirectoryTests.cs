@@ -46,14 +46,9 @@ public sealed class DataDirectoryTests : IDisposable
         Assert.False(Directory.Exists(SetAsidePath));
     }
 
-    [Fact]
+    [LinuxFact("sparse files")]
     public void Blob_files_raise_only_the_default_reserve()
     {
-        if (!OperatingSystem.IsLinux())
-        {
-            return; // The file would not be sparse.
-        }
-
         Directory.CreateDirectory(SetAsidePath);
         Directory.CreateDirectory(DatabasePath);
         for (var i = 0; i < 2 * DiskUsage.BlobReserveDivisor; i++)

@@ -53,7 +53,7 @@ public sealed class ScrubTests : IDisposable
         var files = _engine.ListFiles(persistMemtables: false);
 
         File.WriteAllBytes(files[0].Path, File.ReadAllBytes(files[0].Path)[..^1]);
-        File.Delete(files[1].Path);
+        File.Move(files[1].Path, $"{files[1].Path}.gone"); // On Windows, a deleted file can linger while it is open.
 
         Assert.Throws<CorruptionException>(() => Verify(files[0]));
         Assert.Throws<CorruptionException>(() => Verify(files[1]));

@@ -10,6 +10,7 @@ namespace KvStore.Tests.Transport;
 public sealed class LayeredConnectionTests
 {
     [Fact]
+    [Trait(Needs.Trait, Needs.Certificates)]
     public async Task A_long_turn_takes_many_TLS_records()
     {
         using var authority = new TestCertificateAuthority("authority");

@@ -11,7 +11,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
 {
     private const int MaxUnsentBytes = 10_000;
 
-    private readonly SocketThreads _threads = new(isEnabled: OperatingSystem.IsLinux());
+    private readonly SocketThreads _threads = new(isEnabled: true);
     private readonly Socket _client = new(SocketType.Stream, ProtocolType.Tcp) { ReceiveBufferSize = 10_000 };
     private ConnectionContext _connection = null!;
 
@@ -34,7 +34,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
 
     MemoryPool<byte> IMemoryPoolFactory<byte>.Create(MemoryPoolOptions? options) => MemoryPool<byte>.Shared;
 
-    [Fact]
+    [LinuxFact("epoll")]
     public async Task Data_is_echoed_intact_regardless_of_chunk_sizes()
     {
         var sent = new byte[3_000_000];
@@ -58,7 +58,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
         Assert.Equal(sent, received.ToArray());
     }
 
-    [Fact]
+    [LinuxFact("epoll")]
     public async Task A_flush_waits_until_a_slow_client_reads()
     {
         ValueTask<System.IO.Pipelines.FlushResult> flush;
@@ -78,7 +78,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
         Assert.False((await flush).IsCompleted);
     }
 
-    [Fact]
+    [LinuxFact("epoll")]
     public async Task Canceling_a_read_loses_no_data()
     {
         var input = _connection.Transport.Input;
@@ -97,7 +97,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
         Assert.Equal([1, 2], received.Buffer.ToArray());
     }
 
-    [Theory]
+    [LinuxTheory("epoll")]
     [InlineData(true)]
     [InlineData(false)]
     public async Task A_pending_read_completes_when_the_connection_is_closed(bool isAborted)
@@ -116,7 +116,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
         Assert.Equal(0, await _client.ReceiveAsync(new byte[1]));
     }
 
-    [Fact]
+    [LinuxFact("epoll")]
     public async Task An_aborted_connection_does_not_receive_what_had_arrived_before()
     {
         await _client.SendAsync(new byte[1_000]);
@@ -128,7 +128,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
         Assert.True(await _connection.Transport.Input.ReadAsync() is { IsCompleted: true, Buffer.IsEmpty: true });
     }
 
-    [Fact]
+    [LinuxFact("epoll")]
     public async Task A_reset_by_the_client_fails_the_pending_read()
     {
         var read = _connection.Transport.Input.ReadAsync();

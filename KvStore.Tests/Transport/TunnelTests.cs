@@ -3,6 +3,9 @@ using System.Net;
 using System.Net.Sockets;
 using System.Threading.Channels;
 using KvStore.Transport;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace KvStore.Tests.Transport;
 
@@ -17,7 +20,8 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
     private readonly SocketThreads _threads = new(isEnabled: OperatingSystem.IsLinux());
     private readonly Socket _client = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
     private readonly Channel<TunnelStream> _accepted = Channel.CreateUnbounded<TunnelStream>();
-    private SocketConnection _connection = null!;
+    private readonly SocketConnectionContextFactory _runtimeSockets = new(new(), NullLogger.Instance);
+    private ConnectionContext _connection = null!;
     private Task _accepting = null!;
     private Task _opening = Task.CompletedTask;
     private Tunnel? _opener;
@@ -28,7 +32,10 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
         using var listener = new TcpListener(IPAddress.Loopback, 0);
         listener.Start();
         await _client.ConnectAsync(listener.LocalEndpoint);
-        _connection = new SocketConnection(await listener.AcceptSocketAsync(), _threads.NextPoller(), int.MaxValue);
+        var socket = await listener.AcceptSocketAsync();
+        _connection = _threads.NextPoller() is { } poller
+            ? new SocketConnection(socket, poller, int.MaxValue)
+            : _runtimeSockets.Create(socket);
         _accepting = new Tunnel(TunnelLink.FromAccepted(_connection), MaxUnsentBytes, OnOpened).RunAsync();
     }
 
@@ -43,6 +50,7 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
     {
         _client.Dispose();
         _threads.Dispose();
+        _runtimeSockets.Dispose();
     }
 
     [Fact]

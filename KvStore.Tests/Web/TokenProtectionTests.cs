@@ -14,6 +14,7 @@ namespace KvStore.Tests.Web;
 public sealed class TokenProtectionTests
 {
     [Fact]
+    [Trait(Needs.Trait, Needs.Certificates)]
     public async Task The_page_serves_HTTPS_with_the_certificate_of_the_nodes()
     {
         using var root = new TestCertificateAuthority("root");

@@ -327,6 +327,7 @@ public sealed class MemberChangeTests
     }
 
     [Fact]
+    [Trait(Needs.Trait, Needs.Certificates)]
     public async Task Nodes_join_over_TLS_only_with_a_certificate_for_their_address()
     {
         using var authority = new TestCertificateAuthority("trusted authority");

@@ -8,6 +8,7 @@ namespace KvStore.Tests.Api;
 
 /// <summary>What a node and a proxy allow clients that have not authenticated, and who has room at the limit.</summary>
 [Trait(Speed.Trait, Speed.Slow)]
+[Trait(Needs.Trait, Needs.Certificates)]
 public sealed class AdmissionTests
 {
     private const string LimitError = "^-ERR max number of clients reached";

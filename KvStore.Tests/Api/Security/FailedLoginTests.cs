@@ -5,6 +5,7 @@ namespace KvStore.Tests.Api;
 
 /// <summary>Every way of presenting credentials is slowed down after failures, on connections old and new.</summary>
 [Trait(Speed.Trait, Speed.Slow)]
+[Trait(Needs.Trait, Needs.Certificates)]
 public sealed class FailedLoginTests
 {
     private const int Failures = 8;

@@ -24,14 +24,9 @@ public sealed class FilePermissionTests : IDisposable
         Assert.Empty(entries.Where(entry => entry.Exists && (entry.UnixFileMode & ~Owner) != 0).Select(e => e.Name));
     }
 
-    [Fact]
+    [UnixFact("file modes")]
     public async Task The_files_of_an_earlier_release_and_a_snapshot_of_them_become_private()
     {
-        if (OperatingSystem.IsWindows())
-        {
-            return;
-        }
-
         var data = Path.Combine(_folder.Path, "data");
         NodeStore.Open(data, "leader").Dispose();
         string[] folders = [Path.Combine(data, "db"), Path.Combine(data, "damaged"), Path.Combine(data, "cut")];
@@ -46,14 +41,9 @@ public sealed class FilePermissionTests : IDisposable
         Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(snapshot));
     }
 
-    [Fact]
+    [UnixFact("file modes")]
     public async Task A_backup_and_the_existing_folder_of_its_cluster_are_private()
     {
-        if (OperatingSystem.IsWindows())
-        {
-            return;
-        }
-
         Directory.CreateDirectory(Path.Combine(_folder.Path, "cluster")).UnixFileMode = Public;
         using var target = new DirectoryTarget(_folder.Path);
 

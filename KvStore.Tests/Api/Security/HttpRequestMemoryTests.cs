@@ -5,6 +5,7 @@ namespace KvStore.Tests.Api;
 
 /// <summary>What HTTP requests hold counts toward the budget of a node and of a proxy, with every transport.</summary>
 [Trait(Speed.Trait, Speed.Medium)]
+[Trait(Needs.Trait, Needs.Certificates)]
 public sealed class HttpRequestMemoryTests : IAsyncLifetime, IDisposable
 {
     private readonly TestCertificateAuthority _authority = new("trusted authority");

@@ -5,6 +5,7 @@ namespace KvStore.Tests.Api;
 
 /// <summary>What HTTP responses hold counts toward the budget of a node.</summary>
 [Trait(Speed.Trait, Speed.Slow)]
+[Trait(Needs.Trait, Needs.Certificates)]
 public sealed class HttpResponseMemoryTests : IDisposable
 {
     private const int Megabyte = 1 << 20;

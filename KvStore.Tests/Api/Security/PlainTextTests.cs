@@ -11,6 +11,7 @@ namespace KvStore.Tests.Api;
 
 /// <summary>No program sends the credentials of a cluster with TLS to an http URL.</summary>
 [Trait(Speed.Trait, Speed.Medium)]
+[Trait(Needs.Trait, Needs.Certificates)]
 public sealed class PlainTextTests : IAsyncLifetime, IDisposable
 {
     private const string Secret = "the secret of a TLS cluster";

@@ -10,6 +10,7 @@ namespace KvStore.Tests.Api;
 
 /// <summary>What a client can cost a node with requests that are rejected.</summary>
 [Trait(Speed.Trait, Speed.Medium)]
+[Trait(Needs.Trait, Needs.Certificates)]
 public sealed class RequestFloodTests
 {
     private const int MaxRequestsBeforeLogin = 256;
@@ -91,7 +92,7 @@ public sealed class RequestFloodTests
         }
     }
 
-    [SocketThreadFact]
+    [LinuxFact("socket threads")]
     public async Task A_request_is_rejected_without_an_exception()
     {
         await using var test = await StartAsync("node");

@@ -4,6 +4,7 @@ namespace KvStore.Tests.Api;
 
 /// <summary>TLS between nodes, for HTTP clients and for Redis clients.</summary>
 [Trait(Speed.Trait, Speed.Medium)]
+[Trait(Needs.Trait, Needs.Certificates)]
 public sealed class TlsTests : IDisposable
 {
     private const string Host = "127.0.0.1";

@@ -7,6 +7,7 @@ namespace KvStore.Tests.Api;
 
 /// <summary>Who may open a tunnel to a node.</summary>
 [Trait(Speed.Trait, Speed.Medium)]
+[Trait(Needs.Trait, Needs.Certificates)]
 public sealed class TunnelAdmissionTests
 {
     [Theory]

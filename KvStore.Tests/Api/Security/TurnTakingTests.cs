@@ -14,7 +14,7 @@ public sealed class TurnTakingTests
 
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(90);
 
-    [SocketThreadTheory]
+    [LinuxTheory("socket threads")]
     [InlineData("redis", "x\r\n", "-ERR unknown", 1_500)]
     [InlineData("redis", "LCS text text LEN\r\n", ":200", 250)] // Few, but slow.
     [InlineData("tunnel", "x\r\n", "-ERR unknown", 1_500)]

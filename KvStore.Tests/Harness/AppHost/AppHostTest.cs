@@ -6,6 +6,7 @@ namespace KvStore.Tests.Harness;
 /// The base class for tests on an <see cref="AppHostFixture"/>. It resets the cluster before each test, and copies the
 /// programs' logs to the test's output.
 /// </summary>
+[Trait(Needs.Trait, Needs.Orchestrator)]
 public abstract class AppHostTest(AppHostFixture fixture, ITestOutputHelper output) : IAsyncLifetime
 {
     protected AppHostFixture Fixture => fixture;

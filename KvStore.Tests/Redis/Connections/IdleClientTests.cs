@@ -41,16 +41,11 @@ public sealed class IdleClientTests
         Assert.Contains("PUBLISH", await monitor.ReadReplyAsync(), StringComparison.Ordinal);
     }
 
-    [Theory]
+    [LinuxTheory("the timers in /proc/net/tcp")]
     [InlineData("")]
     [InlineData("runtime")]
     public async Task Keepalive_starts_after_the_configured_silence(string sockets)
     {
-        if (!OperatingSystem.IsLinux())
-        {
-            return; // The timers are read from /proc.
-        }
-
         await using var cluster =
             await TestCluster.StartAsync(new() { Size = 1, Settings = { ["SOCKETS"] = sockets } });
         await using var proxy =

@@ -14,6 +14,7 @@ public sealed class LargeReplyTests(TwoNodeCluster shared) : IClassFixture<TwoNo
     private const int ValueBytes = 32 << 20;
 
     [Fact]
+    [Trait(Needs.Trait, Needs.Certificates)]
     public async Task A_reply_that_a_TLS_client_does_not_read_counts_towards_the_budget()
     {
         using var authority = new TestCertificateAuthority("authority");

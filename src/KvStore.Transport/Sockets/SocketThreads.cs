@@ -31,11 +31,12 @@ public sealed class SocketThreads : IDisposable
     /// <summary>Returns whether an input of this size is too large to parse on a socket thread.</summary>
     public static bool ExceedsInlineLimit(long bytes) => bytes > MaxInlineBytes;
 
-    /// <summary>Returns the next poller in round-robin order.</summary>
-    public Poller NextPoller() => _pollers[(uint)Interlocked.Increment(ref _next) % (uint)_pollers.Length];
+    /// <summary>Returns the next poller in round-robin order, or null if there are no socket threads.</summary>
+    public Poller? NextPoller() =>
+        _pollers.Length == 0 ? null : _pollers[(uint)Interlocked.Increment(ref _next) % (uint)_pollers.Length];
 
     /// <summary>Runs work on one of the socket threads, or on the thread pool if there are none.</summary>
-    public void Post(IThreadPoolWorkItem work) => Poller.Schedule(_pollers.Length == 0 ? null : NextPoller(), work);
+    public void Post(IThreadPoolWorkItem work) => Poller.Schedule(NextPoller(), work);
 
     /// <summary>Signals the threads to exit. It does not join them, because the caller can be one of them.</summary>
     public void Dispose()

@@ -42,7 +42,9 @@ public sealed class SocketTransport(
 
     private SocketConnection CreateConnection(Socket client)
     {
-        var connection = new SocketConnection(client, threads.NextPoller(), maxUnsentBytes, budget);
+        var poller = threads.NextPoller()
+            ?? throw new InvalidOperationException("There are no socket threads. Use the runtime's socket transport.");
+        var connection = new SocketConnection(client, poller, maxUnsentBytes, budget);
         connection.Features.Set<IMemoryPoolFeature>(this);
         return connection;
     }

@@ -37,6 +37,18 @@ public sealed class DirectoryTargetTests : BackupTargetContract, IAsyncLifetime
     }
 
     [Fact]
+    public async Task An_object_can_be_read_while_it_is_being_renamed()
+    {
+        await PutAsync("first");
+
+        // On Windows, this handle has the right to delete the file, as that of a rename does.
+        using var renaming = File.OpenHandle(
+            Path.Combine(Target.Location, "first"), options: FileOptions.DeleteOnClose);
+
+        Assert.NotNull(await Target.GetAsync("first", CancellationToken.None));
+    }
+
+    [Fact]
     public async Task Deleting_the_last_object_of_a_subdirectory_removes_the_subdirectory()
     {
         await PutAsync("a/b/c");

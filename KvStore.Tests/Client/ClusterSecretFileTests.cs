@@ -42,6 +42,18 @@ public sealed class ClusterSecretFileTests : IDisposable
     }
 
     [Fact]
+    public void The_secret_can_be_read_while_its_creator_is_still_renaming_it()
+    {
+        var path = Path.Combine(_directory.Path, "secret");
+        File.WriteAllText(path, "secret");
+
+        // On Windows, this handle has the right to delete the file, as that of a rename does.
+        using var renaming = File.OpenHandle(path, options: FileOptions.DeleteOnClose);
+
+        Assert.Equal("secret", ClusterSecretFile.ReadOrCreate(path));
+    }
+
+    [Fact]
     public void An_empty_file_is_rejected()
     {
         var path = Path.Combine(_directory.Path, "secret");

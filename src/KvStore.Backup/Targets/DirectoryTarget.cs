@@ -168,7 +168,14 @@ internal sealed partial class DirectoryTarget(string path) : IBackupTarget
     {
         try
         {
-            return File.ReadAllBytes(file);
+            // On Windows, a read would otherwise conflict with the rename that publishes the file, and with a delete.
+            using var stream = new FileStream(
+                file, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete, bufferSize: 0);
+            var content = stream.Length <= Array.MaxLength
+                ? new byte[stream.Length]
+                : throw new IOException("The file is too large to be part of a backup.");
+            stream.ReadExactly(content);
+            return content;
         }
         catch (IOException e) when (e is FileNotFoundException or DirectoryNotFoundException)
         {

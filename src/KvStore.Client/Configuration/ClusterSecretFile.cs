@@ -26,7 +26,10 @@ public static partial class ClusterSecretFile
             CreateIfAbsent(path);
         }
 
-        var secret = File.ReadAllText(path).Trim();
+        // On Windows, the file has its name before the rename has closed it, and a reader must share it until then.
+        using var reader = new StreamReader(
+            new FileStream(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete));
+        var secret = reader.ReadToEnd().Trim();
         return secret.Length > 0 ? secret : throw new InvalidDataException("The file is empty.");
     }
 

@@ -23,7 +23,7 @@ internal static partial class ProcessExit
     {
         const string DescriptorDirectory = "/proc/self/fd";
         const int BothDirections = 2; // SHUT_RDWR
-        if (!Directory.Exists(DescriptorDirectory))
+        if (!OperatingSystem.IsLinux() || !Directory.Exists(DescriptorDirectory))
         {
             return;
         }

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using KvStore.Storage;
 using KvStore.Tests.Harness;
 
@@ -26,25 +27,60 @@ public sealed class RocksDbEngineTests : IDisposable
     }
 
     [Theory]
-    [InlineData("While pread offset 4096 len 512: /db/000012.sst: Input/output error", typeof(CorruptionException))]
+    [InlineData("While pread offset 4096 len 512: /db/000012.sst: EIO", typeof(CorruptionException))]
     [InlineData("While pread offset 4096 len 512: /db/000012.sst: Cannot allocate memory", typeof(StorageException))]
     [InlineData("While open a file for random read: 14.blob: No such file or directory", typeof(CorruptionException))]
     [InlineData("While open a file for random read: 14.blob: Too many open files", typeof(StorageException))]
-    [InlineData("While fdatasync: /db/000013.log: Input/output error", typeof(StorageException))]
-    public void A_failed_write_is_corruption_if_a_compaction_has_met_an_unreadable_sector(string error, Type type) =>
-        Assert.IsType(type, RocksDbErrors.FromWrite($"IO error: {error}"));
+    [InlineData(
+        "No such file or directory: NewRandomAccessFile failed to Create/Open: 14.blob", typeof(CorruptionException))]
+    [InlineData("While fdatasync: /db/000013.log: EIO", typeof(StorageException))]
+    public void A_failed_write_is_corruption_if_a_compaction_has_met_an_unreadable_sector(string error, Type type)
+    {
+        var message = error.Replace("EIO", CreateSystemError(unix: 5, windows: 1117).Message, StringComparison.Ordinal);
+
+        Assert.IsType(type, RocksDbErrors.FromWrite($"IO error: {message}"));
+    }
 
     [Theory]
+    [InlineData(28, 28, 112)]
+    [InlineData(28, 28, 39)]
+    [InlineData(122, 69, 1295)]
+    public void A_full_disk_and_an_exceeded_quota_are_recognized(int linux, int macOS, int windows)
+    {
+        var error = CreateSystemError(OperatingSystem.IsMacOS() ? macOS : linux, windows);
+
+        Assert.True(DiskFullException.IsCauseOf(error));
+        Assert.IsType<DiskFullException>(RocksDbErrors.FromWrite($"IO error: 13.log: {error.Message}"));
+    }
+
+    [Theory]
+    [InlineData(23)]
+    [InlineData(1117)]
+    public void An_unreadable_sector_is_recognized(int windows)
+    {
+        var error = CreateSystemError(unix: 5, windows);
+
+        Assert.True(CorruptionException.IsCauseOf(error));
+        Assert.IsType<CorruptionException>(RocksDbErrors.FromRead($"IO error: 12.sst: {error.Message}"));
+        Assert.IsType<CorruptionException>(RocksDbErrors.FromWrite($"IO error: ReadFile failed: {error.Message}"));
+    }
+
+    [Fact]
+    public void A_database_opens_in_a_folder_whose_name_is_not_ASCII()
+    {
+        var path = Directory.CreateDirectory(Path.Combine(_folder.Path, "José", "db")).FullName;
+
+        using var engine = new RocksDbEngine(path);
+
+        Assert.True(File.Exists(Path.Combine(path, "CURRENT")));
+    }
+
+    [LinuxTheory("a read error from /proc/self/mem")]
     [InlineData("CURRENT")]
     [InlineData("MANIFEST-*")]
     [InlineData("synced")]
     public void A_database_with_an_unreadable_file_is_corrupt(string file)
     {
-        if (!OperatingSystem.IsLinux())
-        {
-            return;
-        }
-
         new RocksDbEngine(_folder.Path).Dispose();
         foreach (var path in Directory.GetFiles(_folder.Path, file))
         {
@@ -109,4 +145,8 @@ public sealed class RocksDbEngineTests : IDisposable
         var large = $"level0_file_num_compaction_trigger={RocksDbOptions.LargeLevel0Files}";
         Assert.Equal(families, lines.Count(line => line.Trim() == large));
     }
+
+    private static IOException CreateSystemError(int unix, int windows) => OperatingSystem.IsWindows()
+        ? new IOException(Marshal.GetPInvokeErrorMessage(windows), unchecked((int)0x80070000) | windows)
+        : new IOException(Marshal.GetPInvokeErrorMessage(unix), unix);
 }

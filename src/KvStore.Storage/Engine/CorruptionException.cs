@@ -6,6 +6,5 @@ namespace KvStore.Storage;
 public sealed class CorruptionException(string message, Exception? inner = null) : StorageException(message, inner)
 {
     /// <summary>Returns whether a read of a file failed because the disk cannot return the data.</summary>
-    /// <remarks>On Unix, the HResult is the errno, which is then EIO.</remarks>
-    internal static bool IsCauseOf(IOException e) => e.HResult == 5;
+    internal static bool IsCauseOf(IOException e) => SystemError.Unreadable.IsCauseOf(e);
 }

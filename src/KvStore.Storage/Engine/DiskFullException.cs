@@ -4,7 +4,5 @@ namespace KvStore.Storage;
 public sealed class DiskFullException(string message, Exception? inner = null) : StorageException(message, inner)
 {
     /// <summary>Returns whether a file operation failed for lack of space.</summary>
-    /// <remarks>On Unix, the HResult is the errno: ENOSPC, or EDQUOT as Linux and macOS number it.</remarks>
-    public static bool IsCauseOf(IOException e) =>
-        e.HResult == 28 || e.HResult == (OperatingSystem.IsMacOS() ? 69 : 122);
+    public static bool IsCauseOf(IOException e) => SystemError.DiskFull.IsCauseOf(e);
 }

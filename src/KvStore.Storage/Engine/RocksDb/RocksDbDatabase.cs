@@ -63,7 +63,7 @@ internal sealed unsafe partial class RocksDbDatabase : SafeHandle
             options, directory, FamilyNames.Length, FamilyNames, familyOptions, _families, out var error));
         rocksdb_options_destroy(options);
         rocksdb_options_destroy(familyOptions[(int)ColumnFamily.Log]);
-        if (ConsumeError(error) is { } message)
+        if (ConsumeString(error) is { } message)
         {
             DestroyOptions();
             throw RocksDbErrors.FromOpen(message, directory);
@@ -145,7 +145,7 @@ internal sealed unsafe partial class RocksDbDatabase : SafeHandle
 
     public void ThrowIfReadFailed(nint error)
     {
-        if (ConsumeError(error) is not { } message)
+        if (ConsumeString(error) is not { } message)
         {
             return;
         }
@@ -207,7 +207,7 @@ internal sealed unsafe partial class RocksDbDatabase : SafeHandle
     {
         // The list of SST files ends with a line for each blob file, which the C API offers in no other form.
         using var lease = AcquireLease();
-        var text = rocksdb_property_value_cf(handle, GetFamily(family), "rocksdb.sstables") ?? "";
+        var text = ConsumeString(rocksdb_property_value_cf(handle, GetFamily(family), "rocksdb.sstables")) ?? "";
         return [.. BlobFileLine().Matches(text).Select(line => Parse(line.Groups[1]) - Parse(line.Groups[2]))];
 
         static long Parse(Group number) => long.Parse(number.ValueSpan, CultureInfo.InvariantCulture);
@@ -238,7 +238,8 @@ internal sealed unsafe partial class RocksDbDatabase : SafeHandle
     public TableProperties GetTableProperties(ColumnFamily family)
     {
         using var lease = AcquireLease();
-        var text = rocksdb_property_value_cf(handle, GetFamily(family), "rocksdb.aggregated-table-properties");
+        var text = ConsumeString(
+            rocksdb_property_value_cf(handle, GetFamily(family), "rocksdb.aggregated-table-properties"));
         var files = TableProperties.Parse(text ?? "");
         var inMemtable = GetProperty(family, "rocksdb.num-deletes-active-mem-table");
         return files with { Tombstones = files.Tombstones + inMemtable };
@@ -408,7 +409,7 @@ internal sealed unsafe partial class RocksDbDatabase : SafeHandle
         foreach (var family in families)
         {
             rocksdb_set_options_cf(handle, GetFamily(family), names.Length, names, values, out var error);
-            isSet &= ConsumeError(error) is null;
+            isSet &= ConsumeString(error) is null;
         }
 
         return isSet;

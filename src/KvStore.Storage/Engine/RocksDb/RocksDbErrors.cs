@@ -6,7 +6,7 @@ internal static class RocksDbErrors
     /// <summary>Throws if a native call other than a read has reported an error, and frees the message.</summary>
     public static void ThrowIfFailed(nint error)
     {
-        if (RocksDbNative.ConsumeError(error) is { } message)
+        if (RocksDbNative.ConsumeString(error) is { } message)
         {
             throw FromWrite(message);
         }
@@ -15,16 +15,19 @@ internal static class RocksDbErrors
     /// <summary>Creates the exception for a failed write, which leaves the state of the disk unknown.</summary>
     public static StorageException FromWrite(string error)
     {
-        if (Contains(error, "No space left on device") || Contains(error, "Disk quota exceeded")
-            || Contains(error, "Disc quota exceeded"))
+        // RocksDB has its own words for a full disk and a missing file, which are the same on every system.
+        if (Contains(error, "No space left on device") || SystemError.DiskFull.IsQuotedIn(error))
         {
             return new DiskFullException(error);
         }
 
         // A write also reports the corruption, or the unreadable sector, that a compaction in the background has met.
         // RocksDB opens a blob file only when it reads it, so a compaction can also be the first to miss one.
-        var isOpening = Contains(error, "While open a file for random read") && Contains(error, ".blob");
-        var isUnreadable = ((isOpening || Contains(error, "While pread")) && Contains(error, "Input/output error"))
+        // It names each operation in one way on Unix, and in another on Windows.
+        var isOpening = Contains(error, ".blob")
+            && (Contains(error, "While open a file for random read") || Contains(error, "NewRandomAccessFile failed"));
+        var isReading = Contains(error, "While pread") || Contains(error, "ReadFile failed");
+        var isUnreadable = ((isOpening || isReading) && SystemError.Unreadable.IsQuotedIn(error))
             || (isOpening && Contains(error, "No such file or directory"));
         return isUnreadable || Contains(error, "Corruption:")
             ? new CorruptionException(error)
@@ -33,7 +36,7 @@ internal static class RocksDbErrors
 
     /// <summary>Creates the exception for a failed read. Data that the disk cannot return is corrupt.</summary>
     public static StorageException FromRead(string error) =>
-        Contains(error, "Input/output error") || Contains(error, "No such file or directory")
+        SystemError.Unreadable.IsQuotedIn(error) || Contains(error, "No such file or directory")
             ? new CorruptionException(error)
             : FromWrite(error);
 

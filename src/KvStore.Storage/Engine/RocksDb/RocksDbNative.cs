@@ -12,18 +12,19 @@ internal static unsafe partial class RocksDbNative
 {
     private const string Library = "rocksdb";
 
-    /// <summary>Converts the native error message of a call to a string and frees it.</summary>
-    /// <returns>The message, or null if the call succeeded.</returns>
-    public static string? ConsumeError(nint error)
+    /// <summary>Copies and frees a string that RocksDB has allocated, such as the error message of a call.</summary>
+    /// <returns>Null for a null pointer, which is the error of a call that succeeded.</returns>
+    /// <remarks>On Windows, the runtime's marshaller would free it with COM's allocator and not RocksDB's.</remarks>
+    public static string? ConsumeString(nint text)
     {
-        if (error == 0)
+        if (text == 0)
         {
             return null;
         }
 
-        var message = Utf8StringMarshaller.ConvertToManaged((byte*)error);
-        rocksdb_free(error);
-        return message;
+        var copy = Utf8StringMarshaller.ConvertToManaged((byte*)text);
+        rocksdb_free(text);
+        return copy;
     }
 
     /// <summary>Copies the value that a lookup has returned; null if it has returned none.</summary>
@@ -74,7 +75,7 @@ internal static unsafe partial class RocksDbNative
     public static partial int rocksdb_property_int_cf(nint db, nint family, string name, out long value);
 
     [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
-    public static partial string? rocksdb_property_value_cf(nint db, nint family, string name);
+    public static partial nint rocksdb_property_value_cf(nint db, nint family, string name);
 
     [LibraryImport(Library)]
     public static partial void rocksdb_approximate_sizes_cf(

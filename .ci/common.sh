@@ -71,7 +71,8 @@ ports_free() {
   done
 }
 
-# run_tests SECONDS [ARGUMENTS...]: runs `dotnet test`, and adds its results to the totals. A skipped test is a failure.
+# run_tests SECONDS [ARGUMENTS...]: runs `dotnet test`, and adds its results to the totals. A skipped test is a failure,
+# because every test can run on Linux. For another platform, `counted=executed run_tests` leaves skipped tests out.
 run_tests() {
   local results code report total=0 succeeded=0
   results=$(mktemp -d "$work/results.XXXXXX")
@@ -80,7 +81,7 @@ run_tests() {
   code=$?
   for report in "$results"/*.trx; do
     [[ -f $report ]] || continue
-    total=$((total + $(trx_counter "$report" total)))
+    total=$((total + $(trx_counter "$report" "${counted:-total}")))
     succeeded=$((succeeded + $(trx_counter "$report" passed)))
   done
 

@@ -9,6 +9,7 @@ namespace KvStore.Tests.Hosting;
 
 /// <summary>Tests what an application gets from a sharded cluster whose password has reserved characters.</summary>
 [Trait(Speed.Trait, Speed.Medium)]
+[Trait(Needs.Trait, Needs.Orchestrator)]
 [Collection(nameof(OwnApplicationTests))]
 public sealed class OwnApplicationTests(OwnApplicationTests.Application shop)
     : IClassFixture<OwnApplicationTests.Application>

@@ -176,6 +176,14 @@ internal sealed class ShardRecoverCommand : ClusterCommand
         var others = shards.FindAll(shard => !Removed.Contains(shard.Map.Self));
         var best = others.MaxBy(shard => (shard.Map.IsConfirmed, !Names.Contains(shard.Map.Self)))?.Map
             ?? throw new CliException("At least one shard must remain, and answer. Pass it with --node.");
+
+        // A restored shard can have learned of further members since it listed the addresses.
+        if (best.MemberNames.Except(urls.Keys).ToList() is [_, ..] unlisted
+            && (await FindPrimariesAsync(cluster, cancellationToken)).Keys.Intersect(unlisted).Any())
+        {
+            return await PollAsync(cluster, cancellationToken);
+        }
+
         if (Names.Except(best.MemberNames).Except(Removed.Where(IsKnown)).FirstOrDefault() is { } unknown)
         {
             throw new CliException(best.FindMember(unknown) is { IsLost: true }

@@ -1,7 +1,11 @@
 using System.Net;
+using System.Text.Json.Nodes;
 using KvStore.Node.Sharding;
+using KvStore.Tests.Cli;
+using KvStore.Transport;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Sharding;
@@ -143,6 +147,31 @@ public sealed class RestoredShardAdviceTests : ShardDisasterTestBase
         Assert.Equal("$3 old", await First.Primary.ExecuteAsync("GET c"));
     }
 
+    [Fact]
+    public async Task A_recovery_includes_a_member_that_the_shard_learns_of_between_two_requests()
+    {
+        var stub = new EndpointStub();
+        await using var empty = new TestShard(
+            "shard2", configure: services => services.AddSingleton<IStartupFilter>(stub));
+        empty.Nodes.Settings["BACKUP_URL"] = BackupUrl;
+        await Second.Nodes.StopAllAsync();
+        await empty.StartAsync(First, empty);
+        await First.RestartAsync(First, empty);
+        await empty.GetMapAsync();
+        var current = await empty.Nodes.SendAdminAsync(empty.Nodes.Leader, HttpMethod.Get, "/admin/shard");
+        var outdated = JsonNode.Parse(current.Text)!;
+        Assert.Equal(1, outdated["members"]!.AsArray().RemoveAll(name => $"{name}" == "shard1"));
+        stub.Response = new("/admin/shard", HttpStatusCode.OK, outdated.ToJsonString(), IsOnce: true);
+
+        var recovery = await KvStoreCli.RunAsync(
+            ["shard", "recover", "shard2", "--accept-data-loss", "--node", empty.Nodes.GetUrl("leader")],
+            new() { ["CLUSTER_SECRET"] = TestShard.Secret });
+
+        recovery.AssertSuccess();
+        Assert.Null(stub.Response);
+        await SetAsync(empty, "a", "new");
+    }
+
     // Returns where the old data is.
     private async Task<string> StartOnAsync(TestShard shard, string data)
     {
@@ -151,7 +180,7 @@ public sealed class RestoredShardAdviceTests : ShardDisasterTestBase
         return old;
     }
 
-    private sealed record StubResponse(string Path, HttpStatusCode Status);
+    private sealed record StubResponse(string Path, HttpStatusCode Status, string? Body = null, bool IsOnce = false);
 
     /// <summary>Answers the requests for one path in place of the node.</summary>
     private sealed class EndpointStub : IStartupFilter
@@ -166,8 +195,19 @@ public sealed class RestoredShardAdviceTests : ShardDisasterTestBase
                     return handle(context);
                 }
 
+                if (response.IsOnce)
+                {
+                    // Shards poll through the primary endpoint. Only the tool comes directly.
+                    if (context.Request.Headers.ContainsKey(ApiHeaders.Proxy))
+                    {
+                        return handle(context);
+                    }
+
+                    Response = null;
+                }
+
                 context.Response.StatusCode = (int)response.Status;
-                return Task.CompletedTask;
+                return response.Body is null ? Task.CompletedTask : context.Response.WriteAsync(response.Body);
             }));
     }
 }

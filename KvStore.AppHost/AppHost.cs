@@ -8,6 +8,7 @@
 //   dotnet run --project KvStore.AppHost -- --Followers=0
 // To run three shards of three nodes, with data of their own:
 //   dotnet run --project KvStore.AppHost -- --Shards=3 --Followers=2
+// To set breakpoints in the nodes, start the launch profile `debug` in an IDE.
 // To generate the Docker Compose file:
 //   dotnet run --project KvStore.AppHost -- --operation publish --step publish --output-path OUT
 
@@ -48,6 +49,11 @@ if (builder.ExecutionContext.IsRunMode)
 }
 
 kvstore.WithFixedPorts(primaryPorts: (Http: 8090, Redis: 6390), nodePorts: (Http: 8000, Redis: 6380), pagePort: 8010);
+
+if (builder.ExecutionContext.IsRunMode && builder.Configuration.GetValue<bool>("DebugNodes"))
+{
+    kvstore.RunAsProjects();
+}
 
 // Only the nodes inherit the cluster's variables. A callback keeps these out of the dashboard's graph.
 foreach (var shard in kvstore.Resource.Shards)

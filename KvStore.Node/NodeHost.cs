@@ -16,24 +16,24 @@ internal static class NodeHost
 
     /// <summary>Runs a node until the process is asked to stop.</summary>
     /// <inheritdoc cref="NodeApplication.Build" path="/exception"/>
-    public static async Task RunAsync(string[] args)
+    public static async Task RunAsync(string[] args, TimeProvider time)
     {
         // The application's own handlers would miss a signal that arrives while it is being replaced.
         using var stopping = new CancellationTokenSource();
         using var sigterm = PosixSignalRegistration.Create(PosixSignal.SIGTERM, _ => stopping.Cancel());
         using var sigint = PosixSignalRegistration.Create(PosixSignal.SIGINT, _ => stopping.Cancel());
-        await RunAsync(args, stopping.Token);
+        await RunAsync(args, time, stopping.Token);
     }
 
     /// <summary>Runs a node until <paramref name="stopping"/> is canceled or the application stops itself.</summary>
     /// <inheritdoc cref="NodeApplication.Build" path="/exception"/>
-    public static async Task RunAsync(string[] args, CancellationToken stopping)
+    public static async Task RunAsync(string[] args, TimeProvider time, CancellationToken stopping)
     {
         StoreSupervisor? supervisor = null;
         var mustReopen = true;
         while (mustReopen && !stopping.IsCancellationRequested)
         {
-            await using var node = NodeApplication.Build(args, KeepSupervisor);
+            await using var node = NodeApplication.Build(args, AddLastingServices);
             supervisor = node.Services.GetRequiredService<StoreSupervisor>();
             await node.StartAsync(CancellationToken.None);
             mustReopen = await WaitForReopenAsync(supervisor, node.Lifetime.ApplicationStopping, stopping);
@@ -41,8 +41,9 @@ internal static class NodeHost
             await Task.Yield(); // Disposing joins the replication loop's thread, and this might be that thread.
         }
 
-        void KeepSupervisor(IServiceCollection services)
+        void AddLastingServices(IServiceCollection services)
         {
+            services.AddSingleton(time);
             if (supervisor is not null)
             {
                 services.AddSingleton(supervisor);

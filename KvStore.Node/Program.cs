@@ -1,85 +1,98 @@
 using KvStore.Client;
-using KvStore.Node;
 using KvStore.Node.Runtime;
 using KvStore.Proxy;
 using KvStore.ServiceDefaults;
 using KvStore.Storage;
 using Microsoft.Extensions.Options;
 
-const string Usage = """
-    Runs one node of a KvStore cluster, a replicated key-value store.
+namespace KvStore.Node;
 
-    Usage:
-      KvStore.Node [--NAME=value ...]         Run a node.
-      KvStore.Node proxy [--NAME=value ...]   Run the primary endpoint, which relays clients to the leader.
-      KvStore.Node --health-check             Exit with 0 if the node on this machine is healthy, and with 1 if not.
-      KvStore.Node --help                     Show this text.
-
-    Settings are environment variables, which can also be passed as arguments (--NODE_ID=leader). Without any, a
-    single node serves redis://localhost:6379 and http://localhost:8000, and keeps its data in data/kvstore.
-    A node of a cluster requires NODE_ID and either NODES or JOIN:
-      NODE_ID   The name of this node.
-      NODES     The 1 to 9 nodes of a new cluster: leader=http://localhost:8000,follower1=http://localhost:8001,...
-      JOIN      The URL of any member of an existing cluster, to which this node adds itself.
-    A proxy requires only NODES or JOIN. See docs/reference/settings.md for the other settings.
-
-    To restore a backup or a snapshot, import data from Redis, or show the cluster's status, use the kvstore tool
-    (kvstore --help).
-    """;
-
-switch (args)
+/// <summary>The command line of a node and of a proxy.</summary>
+public static class Program
 {
-    case [HealthCheckCommand.Name]:
-        return HealthCheckCommand.Run(defaultPort: 8000, Console.Error);
-    case ["--help" or "-h" or "help", ..]:
-        await Console.Out.WriteLineAsync(Usage);
-        return 0;
-    case ["proxy", .. var settings]:
-        return await RunAsync("proxy", () => RunProxyAsync(settings));
-    case [("backup" or "snapshot" or "import") and var command, ..]:
-        // The arguments are not echoed, because an import's URL can contain a password.
-        await Console.Error.WriteLineAsync(
-            $"'{command}' is a command of the kvstore tool. Run 'kvstore {command} --help' for its usage.");
-        return 1;
-    case [var first, ..] when IsCommandName(first):
-        await Console.Error.WriteLineAsync($"'{first}' is not a command.{Environment.NewLine}{Usage}");
-        return 1;
-    default:
-        PrivateFiles.RestrictProcess();
-        KeyComparer.RandomizeHashes();
-        NativeHeap.LimitRetainedMemory();
-        return await RunAsync("node", () => NodeHost.RunAsync(args));
-}
+    private const string Usage = """
+        Runs one node of a KvStore cluster, a replicated key-value store.
 
-// Settings have the form --NAME=value, /NAME=value or NAME=value.
-static bool IsCommandName(string argument) => argument is [not ('-' or '/'), ..] && !argument.Contains('=');
+        Usage:
+          KvStore.Node [--NAME=value ...]         Run a node.
+          KvStore.Node proxy [--NAME=value ...]   Run the primary endpoint, which relays clients to the leader.
+          KvStore.Node --health-check             Exit with 0 if the node on this machine is healthy, and with 1 if not.
+          KvStore.Node --help                     Show this text.
 
-static async Task RunProxyAsync(string[] args)
-{
-    await using var proxy = ProxyApplication.Build(args, ProxyCommands.Classifier);
-    await proxy.RunAsync();
-}
+        Settings are environment variables, which can also be passed as arguments (--NODE_ID=leader). Without any, a
+        single node serves redis://localhost:6379 and http://localhost:8000, and keeps its data in data/kvstore.
+        A node of a cluster requires NODE_ID and either NODES or JOIN:
+          NODE_ID   The name of this node.
+          NODES     The 1 to 9 nodes of a new cluster: leader=http://localhost:8000,follower1=http://localhost:8001,...
+          JOIN      The URL of any member of an existing cluster, to which this node adds itself.
+        A proxy requires only NODES or JOIN. See docs/reference/settings.md for the other settings.
 
-static async Task<int> RunAsync(string role, Func<Task> run)
-{
-    try
+        To restore a backup or a snapshot, import data from Redis, or show the cluster's status, use the kvstore tool
+        (kvstore --help).
+        """;
+
+    /// <summary>Runs the program on the system's clock.</summary>
+    public static Task<int> Main(string[] args) => RunAsync(args, BootTimeProvider.Instance);
+
+    /// <summary>Runs the program on a clock, and returns its exit code.</summary>
+    public static async Task<int> RunAsync(string[] args, TimeProvider time)
     {
-        await run();
-        return Environment.ExitCode;
+        switch (args)
+        {
+            case [HealthCheckCommand.Name]:
+                return HealthCheckCommand.Run(defaultPort: 8000, Console.Error);
+            case ["--help" or "-h" or "help", ..]:
+                await Console.Out.WriteLineAsync(Usage);
+                return 0;
+            case ["proxy", .. var settings]:
+                return await ReportErrorsAsync("proxy", () => RunProxyAsync(settings, time));
+            case [("backup" or "snapshot" or "import") and var command, ..]:
+                // The arguments are not echoed, because an import's URL can contain a password.
+                await Console.Error.WriteLineAsync(
+                    $"'{command}' is a command of the kvstore tool. Run 'kvstore {command} --help' for its usage.");
+                return 1;
+            case [var first, ..] when IsCommandName(first):
+                await Console.Error.WriteLineAsync($"'{first}' is not a command.{Environment.NewLine}{Usage}");
+                return 1;
+            default:
+                PrivateFiles.RestrictProcess();
+                KeyComparer.RandomizeHashes();
+                NativeHeap.LimitRetainedMemory();
+                return await ReportErrorsAsync("node", () => NodeHost.RunAsync(args, time));
+        }
     }
-    catch (OperationCanceledException)
+
+    // Settings have the form --NAME=value, /NAME=value or NAME=value.
+    private static bool IsCommandName(string argument) =>
+        argument is [not ('-' or '/'), ..] && !argument.Contains('=');
+
+    private static async Task RunProxyAsync(string[] args, TimeProvider time)
     {
-        return 0; // The process was asked to stop during startup.
+        await using var proxy = ProxyApplication.Build(args, ProxyCommands.Classifier, time);
+        await proxy.RunAsync();
     }
-    catch (Exception e)
-        when (e is SettingsException or OptionsValidationException or StorageException or IOException
-            or UnauthorizedAccessException)
+
+    private static async Task<int> ReportErrorsAsync(string role, Func<Task> run)
     {
-        // The operator can fix these errors, and a stack trace would only obscure the message.
-        var errors = e is OptionsValidationException invalid
-            ? string.Join(Environment.NewLine, invalid.Failures)
-            : e.Message;
-        await Console.Error.WriteLineAsync($"The {role} cannot start.{Environment.NewLine}{errors}");
-        return 1;
+        try
+        {
+            await run();
+            return Environment.ExitCode;
+        }
+        catch (OperationCanceledException)
+        {
+            return 0; // The process was asked to stop during startup.
+        }
+        catch (Exception e)
+            when (e is SettingsException or OptionsValidationException or StorageException or IOException
+                or UnauthorizedAccessException)
+        {
+            // The operator can fix these errors, and a stack trace would only obscure the message.
+            var errors = e is OptionsValidationException invalid
+                ? string.Join(Environment.NewLine, invalid.Failures)
+                : e.Message;
+            await Console.Error.WriteLineAsync($"The {role} cannot start.{Environment.NewLine}{errors}");
+            return 1;
+        }
     }
 }

@@ -23,10 +23,10 @@ internal static class NodeTracing
         return span is { IsAllDataRequested: true } ? span : null;
     }
 
-    /// <summary>Records a child span that has already finished, for the log entry at an index.</summary>
-    public static void Record(
-        string name, ActivityContext parent, DateTimeOffset endedAt, TimeSpan duration, long index)
+    /// <summary>Records a child span that has just finished, for the log entry at an index.</summary>
+    public static void Record(string name, ActivityContext parent, TimeSpan duration, long index)
     {
+        var endedAt = DateTimeOffset.UtcNow; // The clock of all other spans.
         using var span = Start(name, ActivityKind.Internal, parent, endedAt - duration);
         span?.SetTag("kvstore.version", index).SetEndTime(endedAt.UtcDateTime);
     }

@@ -67,7 +67,8 @@ public sealed partial class DependencyTests
     {
         var projects = ProjectInSolution().Matches(File.ReadAllText(Repository.GetPath("KvStore.sln")))
             .Select(match => match.Groups[1].Value.Replace('\\', '/'))
-            .Where(project => !project.EndsWith("Tests", StringComparison.Ordinal));
+            .Where(project => !project.EndsWith("Tests", StringComparison.Ordinal))
+            .Except(["tools/KvStore.DebugNode"]); // Not shipped, and not built with the solution.
 
         Assert.Equal(projects.Order(), AllowedProjects.Keys.Order());
     }

@@ -10,8 +10,9 @@ namespace KvStore.Proxy;
 public static class ProxyApplication
 {
     /// <summary>Builds a proxy from environment variables and <paramref name="args"/>.</summary>
+    /// <param name="time">The clock of the timeouts that wait for a leader. The default is the system's.</param>
     /// <exception cref="SettingsException">A setting is missing or invalid.</exception>
-    public static WebApplication Build(string[] args, CommandClassifier commands)
+    public static WebApplication Build(string[] args, CommandClassifier commands, TimeProvider? time = null)
     {
         var builder = WebApplication.CreateSlimBuilder(["--hostBuilder:reloadConfigOnChange=false", .. args]);
         var options = ProxyOptions.Read(builder.Configuration);
@@ -19,7 +20,7 @@ public static class ProxyApplication
         builder.UseApiServer(ProxyOptions.DefaultHttpPort, options.Certificates);
         builder.Services.AddSingleton(options);
         builder.Services.AddSingleton(commands);
-        builder.Services.AddSingleton(TimeProvider.System);
+        builder.Services.AddSingleton(time ?? TimeProvider.System);
         builder.Services.AddConnections(options.Connections);
         builder.Services.AddSingleton<HttpRelay>();
         builder.Services.AddSingleton<ProxyMetrics>();

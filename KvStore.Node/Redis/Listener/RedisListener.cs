@@ -160,7 +160,10 @@ internal sealed class RedisListener(RedisServer server, ListenerFactory listener
     {
         var link = TunnelLink.FromAccepted(transport);
         var tunnel = new Tunnel(
-            link, MaxUnsentBytes, stream => OnStreamOpened(stream, connection.Ticket), server.Memory);
+            link, MaxUnsentBytes, stream => OnStreamOpened(stream, connection.Ticket), server.Memory)
+        {
+            Time = server.Time,
+        };
         server.ServingTasks.TryRemove(connection, out _);
         try
         {

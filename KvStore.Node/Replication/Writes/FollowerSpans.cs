@@ -78,16 +78,13 @@ internal sealed class FollowerSpans(TimeProvider time)
         var index = entry.Index;
         var parent = Decode(entry);
         var receivedAt = time.GetTimestamp();
-        _pendingAppendSpans.Add(() => Record("append", parent, time.GetElapsedTime(receivedAt), index));
+        _pendingAppendSpans.Add(() => NodeTracing.Record("append", parent, time.GetElapsedTime(receivedAt), index));
 
         var lagMs = message?.LagMs?[(int)(index - message.FirstIndex)] ?? 0;
         if (lagMs > 0)
         {
             var lag = TimeSpan.FromMilliseconds(lagMs);
-            _pendingLagSpansByIndex[index] = () => Record("simulated lag", parent, lag, index);
+            _pendingLagSpansByIndex[index] = () => NodeTracing.Record("simulated lag", parent, lag, index);
         }
     }
-
-    private void Record(string name, ActivityContext parent, TimeSpan duration, long index) =>
-        NodeTracing.Record(name, parent, time.GetUtcNow(), duration, index);
 }

@@ -73,7 +73,8 @@ public sealed class DamagedStoreTests
                 ["REDIS_PORT"] = $"{cluster.GetRedisPort("follower1")}",
                 ["urls"] = url,
             };
-            running = NodeHost.RunAsync([.. settings.Select(pair => $"--{pair.Key}={pair.Value}")], stopping.Token);
+            running = NodeHost.RunAsync(
+                [.. settings.Select(pair => $"--{pair.Key}={pair.Value}")], TimeProvider.System, stopping.Token);
             using var http = new HttpClient { BaseAddress = new Uri(url) };
 
             await cluster.WaitForFollowerAsync(

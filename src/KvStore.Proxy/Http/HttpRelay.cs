@@ -332,7 +332,7 @@ internal sealed class HttpRelay(
         var url = new Uri(leader.Claim.Address, ApiHeaders.LoginPath);
         using var message = new HttpRequestMessage(HttpMethod.Get, url);
         RelayedHeaders.CopyRequest(context, message);
-        using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, leader.Retired);
+        using var abandon = new LinkedTimeout(time, context.RequestAborted, leader.Retired);
         abandon.CancelAfter(StallMargin); // A login waits for no quorum.
         ConnectionPool? pool = null;
         try
@@ -364,7 +364,7 @@ internal sealed class HttpRelay(
         HttpContext context, RelayedRequest request, Leader leader, RelayAttempt? relayed, bool hasDeadline)
     {
         using var message = request.CreateMessage(leader.Claim.Address, relayed);
-        using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
+        using var abandon = new LinkedTimeout(time, context.RequestAborted);
         abandon.CancelAfter(hasDeadline ? GetStallTimeout(message, leader) : Timeout.InfiniteTimeSpan);
         ConnectionPool? pool = null;
         HttpResponseMessage response;

@@ -206,7 +206,7 @@ internal sealed class LeaderTracker(
 
             // The callbacks run on the thread pool, outside the lock.
             _retirement.CancelAfter(TimeSpan.Zero);
-            _retirement = new CancellationTokenSource();
+            _retirement = new CancellationTokenSource(Timeout.InfiniteTimeSpan, time);
             _latest = new Leader(claim, _retirement.Token);
             _latestAnsweredAt = time.GetTimestamp();
             logger.LeaderFound(claim.NodeId, claim.Term);

@@ -11,7 +11,7 @@ namespace KvStore.Proxy;
 /// </summary>
 /// <param name="certificates">Validates the certificate of a leader that uses TLS.</param>
 /// <param name="token">The cluster's credentials; null if the proxy has none.</param>
-internal sealed class LeaderTunnels(Certificates certificates, string? token, ILogger logger)
+internal sealed class LeaderTunnels(Certificates certificates, string? token, TimeProvider time, ILogger logger)
 {
     private const int MaxUnsentBytes = 64 << 10;
     private const int MaxResponseBytes = 512;
@@ -104,7 +104,7 @@ internal sealed class LeaderTunnels(Certificates certificates, string? token, IL
     {
         try
         {
-            using var timeout = new CancellationTokenSource(ConnectTimeout);
+            using var timeout = new CancellationTokenSource(ConnectTimeout, time);
             var endPoint = leader.Claim.RedisEndPoint!;
             await using var socket = await ConnectAsync(endPoint, poller, timeout.Token);
             await using var stream = leader.Claim.RedisUsesTls
@@ -112,7 +112,7 @@ internal sealed class LeaderTunnels(Certificates certificates, string? token, IL
                 : socket;
             await RequestTunnelAsync(stream, timeout.Token);
 
-            var tunnel = new Tunnel(TunnelLink.FromConnected(socket, stream, poller), MaxUnsentBytes);
+            var tunnel = new Tunnel(TunnelLink.FromConnected(socket, stream, poller), MaxUnsentBytes) { Time = time };
             await using var retirement = leader.Retired.Register(tunnel.Drain);
             opened.SetResult(tunnel);
             await tunnel.RunAsync();

@@ -47,6 +47,8 @@ internal sealed class RedisEndpoint(
 
     public ProxyMetrics Metrics => metrics;
 
+    public TimeProvider Time => time;
+
     public ILogger Logger => logger;
 
     public AttachQueue AttachQueue { get; } = new();
@@ -55,7 +57,7 @@ internal sealed class RedisEndpoint(
 
     /// <remarks>The nodes' certificates are validated against the system's CAs, unless others are configured.</remarks>
     public LeaderTunnels Tunnels { get; } =
-        new(options.Certificates ?? new(null, null, null, time), options.PeerToken, logger);
+        new(options.Certificates ?? new(null, null, null, time), options.PeerToken, time, logger);
 
     public CancellationToken Stopping => lifetime.ApplicationStopping;
 

@@ -44,7 +44,7 @@ internal sealed class SessionAttacher(
         state.WaitingSinceMs ??= Environment.TickCount64;
         using var stopped = new CancellationTokenSource();
         await using var stopping = endpoint.Stopping.Register(() => Stop(stopped));
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(stopped.Token, _ticket.Dropped);
+        using var deadline = new LinkedTimeout(endpoint.Time, stopped.Token, _ticket.Dropped);
         using var urgent = new CancellationTokenSource();
         var timing = StartTimeoutAtFirstRequestAsync(deadline, urgent);
         var isFailover = endpoint.Tracker.Current is null || state.Requests.EndPosition > 0;
@@ -175,7 +175,7 @@ internal sealed class SessionAttacher(
     // Returns null if the leader works, but does not take this session.
     private async Task<LeaderConnection?> ConnectAsync(Leader leader, CancellationToken cancellationToken)
     {
-        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        using var timeout = new LinkedTimeout(endpoint.Time, cancellationToken);
         timeout.CancelAfter(AttachTimeout);
         var poller = client.GetPoller();
         var tunnel = await endpoint.Tunnels.GetAsync(leader, poller).WaitAsync(timeout.Token);

@@ -91,6 +91,20 @@ check_damaged_output() {
   check_build "a build without changes publishes nothing" "$published.stamp" -ot "$work/built"
 }
 
+# Visual Studio builds each project alone, and expects its references to have been built.
+check_visual_studio_build() {
+  echo 'internal sealed class AddedLater;' >"$clone/src/KvStore.Rdb/AddedLater.cs"
+  clone_step "a build as in Visual Studio publishes a changed library" bash -c \
+    "dotnet build src/KvStore.Hosting -p:BuildingInsideVisualStudio=true && grep -q AddedLater $published/KvStore.Rdb.dll"
+  rm "$clone/src/KvStore.Rdb/AddedLater.cs"
+}
+
+check_new_generator() {
+  echo '<Project><ItemGroup><Analyzer Include="New.Generator.dll" /></ItemGroup></Project>' >"$work/generator.targets"
+  clone_step "a new source generator reaches the compiler" "CustomAfterMicrosoftCommonTargets=$work/generator.targets" \
+    bash -c 'dotnet msbuild src/KvStore.Rdb -t:RemoveUnusedAnalyzers -getItem:Analyzer | grep New.Generator'
+}
+
 check_damaged_package() {
   local package=$work/KvStore.Hosting.1.0.0.nupkg
   local pack="dotnet pack src/KvStore.Hosting --no-build --configuration Debug --output $work"

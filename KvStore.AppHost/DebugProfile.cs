@@ -39,8 +39,6 @@ internal static class DebugProfile
         builder.CreateResourceBuilder(cluster.Resource.Page).WaitForCompletion(build);
     }
 
-    private sealed record Project(string ProjectPath) : IProjectMetadata
-    {
-        public bool SuppressBuild => true;
-    }
+    // With SuppressBuild, Aspire would ask for a newer kind of launch, and silently bypass an IDE that lacks it.
+    private sealed record Project(string ProjectPath) : IProjectMetadata;
 }

@@ -32,10 +32,11 @@ public static class Program
         """;
 
     /// <summary>Runs the program on the system's clock.</summary>
-    public static Task<int> Main(string[] args) => RunAsync(args, BootTimeProvider.Instance);
+    public static Task<int> Main(string[] args) => RunAsync(args, time: null);
 
-    /// <summary>Runs the program on a clock, and returns its exit code.</summary>
-    public static async Task<int> RunAsync(string[] args, TimeProvider time)
+    /// <summary>Runs the program and returns its exit code.</summary>
+    /// <param name="time">Replaces the system's clock, unless it is null.</param>
+    public static async Task<int> RunAsync(string[] args, TimeProvider? time)
     {
         switch (args)
         {
@@ -58,7 +59,7 @@ public static class Program
                 PrivateFiles.RestrictProcess();
                 KeyComparer.RandomizeHashes();
                 NativeHeap.LimitRetainedMemory();
-                return await ReportErrorsAsync("node", () => NodeHost.RunAsync(args, time));
+                return await ReportErrorsAsync("node", () => NodeHost.RunAsync(args, time ?? BootTimeProvider.Instance));
         }
     }
 
@@ -66,7 +67,7 @@ public static class Program
     private static bool IsCommandName(string argument) =>
         argument is [not ('-' or '/'), ..] && !argument.Contains('=');
 
-    private static async Task RunProxyAsync(string[] args, TimeProvider time)
+    private static async Task RunProxyAsync(string[] args, TimeProvider? time)
     {
         await using var proxy = ProxyApplication.Build(args, ProxyCommands.Classifier, time);
         await proxy.RunAsync();

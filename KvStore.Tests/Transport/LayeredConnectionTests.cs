@@ -15,7 +15,8 @@ public sealed class LayeredConnectionTests
     {
         using var authority = new TestCertificateAuthority("authority");
         var file = authority.IssueNodeSettings("127.0.0.1")["TLS_CERT_FILE"];
-        using var certificate = X509Certificate2.CreateFromPemFile(file);
+        using var ephemeral = X509Certificate2.CreateFromPemFile(file); // TLS on Windows cannot use such a key.
+        using var certificate = X509CertificateLoader.LoadPkcs12(ephemeral.Export(X509ContentType.Pkcs12), null);
         var unlimited = new PipeOptions(pauseWriterThreshold: 0);
         Pipe requests = new(unlimited), replies = new(unlimited);
         var inner = new DefaultConnectionContext { Transport = new DuplexPipe(requests.Reader, replies.Writer) };

@@ -1,6 +1,7 @@
 using KvStore.Commands;
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Node.Redis;
 
@@ -41,7 +42,7 @@ internal static class BlockingExecution
     {
         connection.Calls.RecordBlockingCall(request);
         var handler = DataCommand.WithSaveAndErrorReplies(AuthorizeAndRun);
-        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(connection.Disconnected);
+        using var timeout = new LinkedTimeout(connection.Server.Time, connection.Disconnected);
         timeout.CancelAfter(wait.Timeout);
         var key = wait.Keys.First();
         SubmittedCommand submitted;

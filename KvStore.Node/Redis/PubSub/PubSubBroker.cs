@@ -11,7 +11,7 @@ namespace KvStore.Node.Redis;
 /// Holds the subscriptions of this node's clients, and delivers to them the messages published on any node.
 /// Thread-safe.
 /// </summary>
-internal sealed class PubSubBroker(PubSubRelay relay)
+internal sealed class PubSubBroker(PubSubRelay relay, TimeProvider time)
 {
     /// <summary>StackExchange.Redis subscribes to it, and on a message asks the nodes for their roles.</summary>
     public const string StackExchangeChannel = "__Booksleeve_MasterChanged";
@@ -258,7 +258,7 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         var counts = CountLocalSubscribers(request);
         var requestId = Guid.NewGuid();
         var responses = Channel.CreateUnbounded<ReadOnlyMemory<byte>>();
-        using var timeout = new CancellationTokenSource(CountTimeout);
+        using var timeout = new CancellationTokenSource(CountTimeout, time);
         _pendingCounts[requestId] = responses.Writer;
         try
         {

@@ -30,7 +30,7 @@ public sealed class PubSubTests(LeaderlessNodes nodes) : IClassFixture<Leaderles
         var account = UnrestrictedCaller.Instance.Account;
         var subscriber = new Subscriber(account, () => { });
         var publication = new Publication(PublicationKind.Plain, "evicted"u8.ToArray(), new byte[1 << 20]);
-        var broker = new PubSubBroker(nodes.Services.GetRequiredService<PubSubRelay>());
+        var broker = new PubSubBroker(nodes.Services.GetRequiredService<PubSubRelay>(), TimeProvider.System);
         broker.Subscribe(ChannelKind.Pattern, ByteString.CopyFromUtf8("evict*"), subscriber);
         account.IsEvicted = true;
 

@@ -47,7 +47,8 @@ public sealed record ReadyMessage(string RedisUrl, string HttpUrl, string PageLi
 
         var password = PasswordSource is null
             ? ""
-            : $"{Environment.NewLine}  Password       Replace {Placeholder} with {PasswordSource}.";
+            : $"{Environment.NewLine}  Password       Replace {Placeholder} with {PasswordSource}. "
+                + "In a URL, percent-encode it.";
         return $"""
 
             KvStore is ready.
@@ -56,6 +57,7 @@ public sealed record ReadyMessage(string RedisUrl, string HttpUrl, string PageLi
               Redis in .NET  {ConnectionString}
               HTTP           {WithCredentials(HttpUrl)}{password}
               Status         kvstore status --node {HttpUrl}
+                             To install that tool, run in KvStore's clone: dotnet msbuild tools/Install.proj -t:Tool
               Cluster page   {PageLink}
               Dashboard      {DashboardLink ?? "none"}
               Simulated lag  {lag}

@@ -30,7 +30,8 @@ internal sealed class AttemptHistory
     public bool IsInDoubt => _inDoubtTerm > 0;
 
     /// <summary>For how long one leader has been handing the same request back; zero if none has.</summary>
-    public TimeSpan RefusedFor => _firstRefusal is { } first ? Stopwatch.GetElapsedTime(first.Timestamp) : default;
+    public TimeSpan GetRefusedFor(TimeProvider time) =>
+        _firstRefusal is { } first ? time.GetElapsedTime(first.Timestamp) : default;
 
     /// <summary>Starts an attempt.</summary>
     /// <param name="afterIndex">See <see cref="RelayAttempt.AfterIndex"/>.</param>
@@ -42,11 +43,11 @@ internal sealed class AttemptHistory
 
     /// <summary>Notes that a session has left a leader.</summary>
     /// <param name="isRefused">Whether that leader has handed a request back without executing it.</param>
-    public void OnLeft(Leader leader, bool isRefused)
+    public void OnLeft(Leader leader, bool isRefused, TimeProvider time)
     {
         if (!isRefused || _firstRefusal?.Term != leader.Term)
         {
-            _firstRefusal = isRefused ? (leader.Term, Stopwatch.GetTimestamp()) : null;
+            _firstRefusal = isRefused ? (leader.Term, time.GetTimestamp()) : null;
         }
     }
 

@@ -147,7 +147,8 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             return false;
         }
 
-        _state.Attempts.OnLeft(leader, isRefused: finalFrame is RelayFrame.Detached && _state.Requests.AwaitsReply);
+        var isRefused = finalFrame is RelayFrame.Detached && _state.Requests.AwaitsReply;
+        _state.Attempts.OnLeft(leader, isRefused, endpoint.Time);
 
         // Without a final frame, the node may have executed any of the unanswered requests.
         var isLost = finalFrame is null;

@@ -289,7 +289,7 @@ internal sealed class SessionAttacher(
             if (hasRequest)
             {
                 // A leader that takes the session, but cannot confirm its request, must not restart the timeout.
-                var remaining = endpoint.Options.LeaderTimeout - state.Attempts.RefusedFor;
+                var remaining = endpoint.Options.LeaderTimeout - state.Attempts.GetRefusedFor(endpoint.Time);
                 if (remaining <= TimeSpan.Zero)
                 {
                     await deadline.CancelAsync();

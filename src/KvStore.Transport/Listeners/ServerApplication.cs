@@ -66,12 +66,10 @@ public static class ServerApplication
     /// <summary>Registers the transports for HTTP and Redis, and the limits that their connections share.</summary>
     public static void AddConnections(this IServiceCollection services, ConnectionOptions options)
     {
-        var time = TimeProvider.System;
         services.AddSingleton(options);
         services.AddSingleton(
-            provider => ActivatorUtilities.CreateInstance<MemoryBudget>(provider, options.ClientMemoryBytes, time));
-        services.AddSingleton(
-            provider => ActivatorUtilities.CreateInstance<Admission>(provider, options.LoginTimeout, time));
+            provider => ActivatorUtilities.CreateInstance<MemoryBudget>(provider, options.ClientMemoryBytes));
+        services.AddSingleton(provider => ActivatorUtilities.CreateInstance<Admission>(provider, options.LoginTimeout));
         services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
         services.AddSingleton(new TcpKeepAlive(options.KeepAliveSeconds));
         services.AddSingleton<IConnectionListenerFactory, ListenerFactory>();

@@ -1,14 +1,15 @@
-namespace KvStore.Proxy;
+namespace KvStore.Transport;
 
 /// <summary>
 /// A linked token source whose <c>CancelAfter</c> follows a given clock. The runtime's linked sources always follow the
 /// system's, which keeps running while the leader is at a breakpoint.
 /// </summary>
-internal sealed class LinkedTimeout : CancellationTokenSource
+public sealed class LinkedTimeout : CancellationTokenSource
 {
     private readonly CancellationTokenRegistration _first;
     private readonly CancellationTokenRegistration _second;
 
+    /// <summary>Creates a source that either token cancels. It has no timeout yet.</summary>
     public LinkedTimeout(TimeProvider time, CancellationToken first, CancellationToken second = default)
         : base(Timeout.InfiniteTimeSpan, time)
     {
@@ -16,6 +17,7 @@ internal sealed class LinkedTimeout : CancellationTokenSource
         _second = Link(second);
     }
 
+    /// <inheritdoc />
     protected override void Dispose(bool disposing)
     {
         _first.Dispose();

@@ -172,6 +172,58 @@ public sealed class RestoredShardAdviceTests : ShardDisasterTestBase
         await SetAsync(empty, "a", "new");
     }
 
+    [Fact]
+    public async Task Restored_shards_agree_on_the_members_when_an_interrupted_recovery_is_run_again()
+    {
+        var third = Create("shard3");
+        await third.StartAsync(First, Second, third);
+        await GetMembers(First).AddAsync(third.Name, third.Entry, default);
+        await third.WaitForAsync("EVAL \"return 'joined'\" 0", "$6 joined");
+        await BackUpAsync();
+        var data = await RestoreAsync();
+        await SwapDataAsync(third, Path.Combine(data, third.Name));
+        await StartRestoredAsync(data, First, Second, third);
+
+        // The third shard waits for one that never starts, and is lost after the others have made themselves known.
+        await third.RestartAsync(First, Second, third, Create("shard4"));
+        await First.WaitForProblemAsync("shard3 is new or restored");
+        await Second.WaitForProblemAsync("shard3 is new or restored");
+        await third.Nodes.StopAllAsync();
+        await GetMembers(First).DeclareLostAsync(third.Name); // The command's first step.
+        await First.WaitForProblemAsync("run any interrupted kvstore shard command again");
+
+        (await First.RunToolAsync("shard recover shard3 --remove --accept-data-loss")).AssertSuccess();
+
+        await First.WaitForAsync("GET c", "$3 old");
+        await Second.WaitForAsync("GET a", "$3 old");
+    }
+
+    [Fact]
+    public async Task A_restored_shard_serves_once_a_shard_that_has_missed_a_removal_reaches_the_others()
+    {
+        var third = await AddThirdAsync();
+        await BackUpAsync();
+        await SwapDataAsync(third, await RestoreAsync("shard3"));
+        await GetMembers(First).AddAsync("shard4", Create("shard4").Entry, default);
+        await Eventually.IsTrueAsync(
+            "the new member", async () => (await Second.GetMapAsync()).MemberNames.Contains("shard4"));
+
+        // Both reach the third shard, but not each other.
+        await First.RestartAsync(First, Create("shard2"), third);
+        await Second.RestartAsync(Create("shard1"), Second, third);
+        await GetMembers(First).RemoveAsync("shard4", default);
+        await third.RestartAsync(First, Second, third);
+        await third.WaitForProblemAsync("shard2 has yet to record");
+        await third.WaitForProblemAsync("make sure that they reach all other shards");
+
+        await Second.RestartAsync(First, Second, third);
+
+        await third.WaitForAsync("GET a", "$3 old");
+    }
+
+    private static Node.Sharding.MemberChanges GetMembers(TestShard shard) =>
+        shard.Nodes.Leader.Services.GetRequiredService<SlotMover>().Members;
+
     // Returns where the old data is.
     private async Task<string> StartOnAsync(TestShard shard, string data)
     {

@@ -105,7 +105,7 @@ internal sealed class MapConfirmation(MoveContext context)
         if (survey.Others.Find(other => !other.HasMembersOf(map)) is { } unaware)
         {
             return $"{unaware.Self} has yet to record the same shards as {map.Self}. If that lasts, upgrade and start "
-                + $"all of its nodes, make sure that they reach {map.Self}, and run any interrupted kvstore shard "
+                + "all of its nodes, make sure that they reach all other shards, and run any interrupted kvstore shard "
                 + "command again.";
         }
 

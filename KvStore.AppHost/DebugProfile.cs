@@ -39,6 +39,10 @@ internal static class DebugProfile
         builder.CreateResourceBuilder(cluster.Resource.Page).WaitForCompletion(build);
     }
 
-    // With SuppressBuild, Aspire would ask for a newer kind of launch, and silently bypass an IDE that lacks it.
-    private sealed record Project(string ProjectPath) : IProjectMetadata;
+    private sealed record Project(string ProjectPath) : IProjectMetadata
+    {
+        // If true, Aspire needs a newer kind of launch from the IDE, or else starts the process itself, without a
+        // debugger. That suits only `dotnet watch`, which cannot launch a project that the AppHost does not reference.
+        public bool SuppressBuild => Environment.GetEnvironmentVariable("DOTNET_WATCH") == "1";
+    }
 }

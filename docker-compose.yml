@@ -33,7 +33,7 @@ x-node-environment: &node-environment
 x-node: &node
   image: ${KVSTORE_NODE_IMAGE:-kvstore-node}
   build:
-    context: .
+    context: "."
     dockerfile: KvStore.Node/Dockerfile
   healthcheck:
     test:
@@ -159,7 +159,7 @@ services:
   primary:
     image: ${KVSTORE_NODE_IMAGE:-kvstore-node}
     build:
-      context: .
+      context: "."
       dockerfile: KvStore.Node/Dockerfile
     command:
     - proxy
@@ -208,7 +208,7 @@ services:
   web:
     image: ${KVSTORE_WEB_IMAGE:-kvstore-web}
     build:
-      context: .
+      context: "."
       dockerfile: src/KvStore.Web/Dockerfile
     environment:
       NODES: leader=http://leader:8080,follower1=http://follower1:8080,follower2=http://follower2:8080,follower3=http://follower3:8080,follower4=http://follower4:8080,follower5=http://follower5:8080

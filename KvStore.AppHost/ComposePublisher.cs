@@ -1,4 +1,5 @@
 using Aspire.Hosting.Pipelines;
+using KvStore.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 
 /// <summary>Adds the pipeline step that writes <c>docker-compose.yaml</c> when the application is published.</summary>
@@ -22,6 +23,7 @@ internal static class ComposePublisher
             AddDashboard(builder, cluster.Resource);
             SetPublicAddresses(builder, cluster.Resource);
             PassThroughBackupVariables(cluster);
+            builder.Configuration["KvStore:PublishCompose"] = "false"; // This step replaces that of the package.
             builder.Pipeline.AddStep("publish-compose", WriteFileAsync, requiredBy: WellKnownPipelineSteps.Publish);
         }
     }
@@ -83,10 +85,11 @@ internal static class ComposePublisher
         static string GetUrl(EndpointReference endpoint) => $"{endpoint.Scheme}://localhost:{GetPort(endpoint)}";
 
         static string GetPort(EndpointReference endpoint) =>
-            ComposeFileGenerator.GetHostPort(endpoint.Resource.Name, endpoint.EndpointAnnotation);
+            ComposeFileGenerator.GetHostPort(endpoint.Resource, endpoint.EndpointAnnotation);
 
         void SetVariable(ExecutableResource resource, string name, string value) =>
-            builder.CreateResourceBuilder(resource).WithEnvironment(name, value);
+            builder.CreateResourceBuilder(resource)
+                .WithEnvironment(context => context.EnvironmentVariables[name] = new ComposeText(value));
     }
 
     // In run mode the nodes inherit the AppHost's environment. A container gets only the variables that the file names.
@@ -94,7 +97,7 @@ internal static class ComposePublisher
     {
         foreach (var name in BackupVariables)
         {
-            cluster.WithEnvironment(name, "${" + name + ":-}");
+            cluster.WithEnvironment(context => context.EnvironmentVariables[name] = new ComposeText($"${{{name}:-}}"));
         }
     }
 
@@ -103,7 +106,7 @@ internal static class ComposePublisher
         Environment.ExitCode = 1; // Otherwise `dotnet run` exits with 0 even if this step throws.
         var directory = context.Services.GetRequiredService<IPipelineOutputService>().GetOutputDirectory();
         var path = Path.Combine(Directory.CreateDirectory(directory).FullName, "docker-compose.yaml");
-        var (yaml, tlsOverlay) = await ComposeFileGenerator.GenerateAsync(context);
+        var (yaml, tlsOverlay) = await RepositoryComposeFiles.GenerateAsync(context);
         await File.WriteAllTextAsync(path, yaml, context.CancellationToken);
         await File.WriteAllTextAsync(Path.ChangeExtension(path, "tls.yaml"), tlsOverlay, context.CancellationToken);
         context.Summary.Add("Docker Compose", path);

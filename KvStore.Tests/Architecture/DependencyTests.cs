@@ -52,7 +52,7 @@ public sealed partial class DependencyTests
         ["src/KvStore.Client"] = "Cluster . Api Configuration Security",
         ["src/KvStore.Transport"] = "Listeners Tunnels Relay Http Sockets Memory",
         ["src/KvStore.Proxy"] = ". Http Redis Leaders Telemetry Configuration",
-        ["src/KvStore.Hosting"] = ". Operations Resources",
+        ["src/KvStore.Hosting"] = ". Publishing Compose Operations Resources",
         ["tools/KvStore.Cli"] = ". Commands Restore Import Infrastructure",
         ["tools/KvStore.Analysis"] = ". Quorum Common",
         ["tools/KvStore.Benchmarks"] = ". Stores",

@@ -24,6 +24,7 @@ public static class KvStoreBuilderExtensions
         IResourceBuilder<ParameterResource>? password = null,
         string? prefix = null)
     {
+        builder.AddClusterPublisher();
         prefix ??= $"{name}-";
         var resource = new KvStoreResource(name, prefix)
         {

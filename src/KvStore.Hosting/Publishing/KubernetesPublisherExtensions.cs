@@ -15,7 +15,7 @@ internal static class KubernetesPublisherExtensions
     {
         // A resource that is not assigned to an environment is deployed to the application's only one.
         var environments = model.Resources.OfType<IComputeEnvironmentResource>().ToList();
-        var kubernetes = cluster.Nodes
+        var kubernetes = cluster.Shards.SelectMany(shard => shard.Nodes)
             .Where(node => !node.IsExcludedFromPublish())
             .SelectMany(node => node.GetComputeEnvironment() is { } assigned ? [assigned] : environments)
             .FirstOrDefault(IsKubernetes);

@@ -1,0 +1,196 @@
+using System.Runtime.Versioning;
+using System.Text.Json.Nodes;
+using KvStore.Tests.Deployment;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+
+namespace KvStore.Tests.Hosting;
+
+/// <summary>Tests what the package publishes for an application. <c>.ci/nightly guides</c> runs the result.</summary>
+public sealed class ApplicationPublishTests : IDisposable
+{
+    private const string LinuxPrograms = "the programs for Linux containers";
+
+    private readonly TemporaryFolder _output = new();
+
+    private string ComposePath => Path.Combine(_output.Path, "docker-compose.yaml");
+
+    private string EnvPath => Path.Combine(_output.Path, ".env");
+
+    public void Dispose() => _output.Dispose();
+
+    [LinuxFact(LinuxPrograms)]
+    public async Task Clusters_and_shards_get_volumes_restart_policies_and_two_builds()
+    {
+        var services = await PublishServicesAsync(builder =>
+        {
+            var cache = builder.AddKvStore("db").WithFollowers(1).WithShards(2).AddDatabase("cache");
+            builder.AddKvStore("other").WithFollowers(0);
+            builder.AddContainer("app", "app").WithReference(cache).WaitFor(cache);
+        });
+
+        Assert.All(services, service => Assert.Equal("unless-stopped", $"{service.Value!["restart"]}"));
+        Assert.All(services, service => Assert.Null(service.Value!["ports"]));
+        Assert.Equal(2, services.Count(service => service.Value!["build"] is not null));
+        Assert.True(File.Exists(Path.Combine(_output.Path, $"{services["db-web"]!["build"]!["context"]}/Dockerfile")));
+        Assert.Contains("db-shard2-follower1-data:/data", $"{services["db-shard2-follower1"]!["volumes"]}");
+        Assert.Equal("service_healthy", $"{services["app"]!["depends_on"]!["db-shard2-primary"]!["condition"]}");
+        Assert.Matches(
+            @"^db-primary:6390,db-shard2-primary:6390,password=\$\{DB_PASSWORD:\?[^}]+},sync.*,defaultDatabase=1$",
+            $"{services["app"]!["environment"]!["ConnectionStrings__cache"]}");
+    }
+
+    [LinuxFact(LinuxPrograms)]
+    public async Task A_container_keeps_its_values_mounts_ports_and_dependencies()
+    {
+        var services = await PublishServicesAsync(builder =>
+        {
+            builder.AddKvStore("db");
+            builder.AddExecutable("tool", "tool", ".").ExcludeFromManifest();
+            builder.AddContainer("app", "app")
+                .WithEnvironment("TEXT", "$5 {db.value}...\nend")
+                .WithEnvironment("KEY", builder.AddParameter("api-key", secret: true))
+                .WithArgs(builder.AddParameter("mode", "fast", publishValueAsDefault: true))
+                .WithBindMount("/srv", "/files", isReadOnly: true)
+                .WithHttpEndpoint(port: 81, targetPort: 80)
+                .WithExternalHttpEndpoints()
+                .WaitForCompletion(builder.AddContainer("migration", "migration"));
+        });
+
+        var app = services["app"]!;
+        Assert.Equal("$$5 {db.value}...\nend", $"{app["environment"]!["TEXT"]}");
+        Assert.StartsWith("${API_KEY:?", $"{app["environment"]!["KEY"]}");
+        Assert.Equal("${MODE:-fast}", $"{app["command"]![0]}");
+        Assert.Equal("/srv:/files:ro", $"{app["volumes"]![0]}");
+        Assert.Equal("${BIND_ADDRESS:-127.0.0.1}:${APP_PORT:-81}:80", $"{app["ports"]![0]}");
+        Assert.Equal("service_completed_successfully", $"{app["depends_on"]!["migration"]!["condition"]}");
+        Assert.Equal("on-failure", $"{services["migration"]!["restart"]}");
+        Assert.Null(services["tool"]);
+    }
+
+    [LinuxFact(LinuxPrograms)]
+    public async Task A_project_is_announced_only_with_the_endpoint_that_its_container_serves()
+    {
+        var services = await PublishServicesAsync(builder =>
+        {
+            builder.AddKvStore("db");
+            var api = builder.AddProject("api", Repository.GetPath("samples/Shop/Shop.csproj")).PublishAsDockerFile();
+            builder.AddContainer("app", "app").WithReference(api);
+        });
+
+        var variables = services["app"]!["environment"]!;
+        Assert.Equal("http://api:8080", $"{variables["services__api__http__0"]}");
+        Assert.DoesNotContain("https", $"{variables}");
+        Assert.EndsWith("Shop/Dockerfile", $"{services["api"]!["build"]!["dockerfile"]}");
+    }
+
+    [LinuxFact(LinuxPrograms)]
+    [SupportedOSPlatform("linux")]
+    public async Task Secrets_are_private_and_change_only_when_the_operator_changes_them()
+    {
+        await PublishServicesAsync(Configure);
+        var first = File.ReadAllText(EnvPath);
+        await PublishServicesAsync(Configure);
+
+        Assert.Equal(first, File.ReadAllText(EnvPath));
+        Assert.Matches(@"DB_PASSWORD='\w{32}'", first);
+        Assert.DoesNotContain("of-the-developer", first + File.ReadAllText(ComposePath));
+        Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(EnvPath));
+
+        File.AppendAllText(EnvPath, "DB_PASSWORD='p@$s'");
+        var services = await PublishServicesAsync(Configure);
+
+        Assert.Contains("DB_PASSWORD_URI_ENCODED='p%40%24s'", File.ReadAllLines(EnvPath));
+        Assert.StartsWith("redis://:${DB_PASSWORD_URI_ENCODED:?", $"{services["app"]!["environment"]!["DB_URI"]}");
+
+        static void Configure(IDistributedApplicationBuilder builder)
+        {
+            builder.Configuration["Parameters:db-password"] = "of-the-developer";
+            builder.AddContainer("app", "app").WithReference(builder.AddKvStore("db"));
+        }
+    }
+
+    [Fact]
+    public async Task Everything_that_cannot_be_expressed_is_reported_and_nothing_is_written()
+    {
+        var (exitCode, log) = await PublishAsync(builder =>
+        {
+            builder.AddKvStore("db");
+            builder.AddExecutable("tool", "tool", ".");
+            builder.AddContainer("gpu", "app").WithContainerRuntimeArgs("--gpus=all");
+            builder.AddContainer("first", "app").WithHttpEndpoint(targetPort: 80).WithExternalHttpEndpoints();
+            builder.AddContainer("second", "app").WithHttpEndpoint(targetPort: 80).WithExternalHttpEndpoints();
+            var local = builder.AddContainer("local", "app").WithHttpEndpoint(targetPort: 80).ExcludeFromManifest();
+            builder.AddContainer("client", "app").WithReference(local.GetEndpoint("http"));
+        });
+
+        Assert.Equal(1, exitCode);
+        Assert.All(
+            ["'tool' has no image", "'gpu' has arguments", "'second' has the host port", "'client' refers to 'local'"],
+            error => Assert.Contains(error, log));
+        Assert.Empty(Directory.GetFileSystemEntries(_output.Path));
+    }
+
+    [Fact]
+    public async Task A_Compose_file_that_was_written_by_hand_is_not_replaced()
+    {
+        File.WriteAllText(ComposePath, "services: {}");
+
+        var (exitCode, _) = await PublishAsync(builder => builder.AddKvStore("db"));
+
+        Assert.Equal(1, exitCode);
+        Assert.Equal("services: {}", File.ReadAllText(ComposePath));
+    }
+
+    [Fact]
+    public async Task A_compute_environment_gets_a_warning_instead_of_a_Compose_file()
+    {
+        var (_, log) = await PublishAsync(builder =>
+        {
+            builder.AddKvStore("db");
+            builder.AddResource(new CloudResource("cloud"));
+        });
+
+        Assert.Contains("needs a stable host name", log);
+        Assert.False(File.Exists(ComposePath));
+    }
+
+    [Fact]
+    public async Task The_manifest_builds_each_image_once()
+    {
+        await PublishAsync(builder => builder.AddKvStore("db").WithShards(2), step: "publish-manifest");
+
+        var manifest = JsonNode.Parse(File.ReadAllText(Path.Combine(_output.Path, "aspire-manifest.json")))!;
+        var resources = manifest["resources"]!.AsObject();
+        var built = resources.Where(resource => resource.Value!["build"] is not null).Select(resource => resource.Key);
+        Assert.Equal(["db-leader", "db-web"], built);
+        Assert.Equal("{db-leader.containerImage}", $"{resources["db-shard2-primary"]!["image"]}");
+    }
+
+    private async Task<JsonObject> PublishServicesAsync(Action<IDistributedApplicationBuilder> configure)
+    {
+        var (exitCode, log) = await PublishAsync(configure);
+        Assert.True(exitCode == 0 && File.Exists(ComposePath), log);
+        return YamlDocuments.Parse(File.ReadAllText(ComposePath)).Single()["services"]!.AsObject();
+    }
+
+    private async Task<(int ExitCode, string Log)> PublishAsync(
+        Action<IDistributedApplicationBuilder> configure, string step = "publish")
+    {
+        // This loads the assembly whose metadata locates the nodes' binaries.
+        _ = System.Reflection.Assembly.Load("KvStore.AppHost");
+        var builder = DistributedApplication.CreateBuilder(
+            ["--operation", "publish", "--step", step, "--output-path", _output.Path]);
+        using var log = new ClusterLog();
+        builder.Services.AddLogging(logging => logging.ClearProviders().AddProvider(log));
+        configure(builder);
+
+        await builder.Build().RunAsync().WaitAsync(Eventually.Deadline);
+
+        var exitCode = Environment.ExitCode;
+        Environment.ExitCode = 0;
+        return (exitCode, string.Join('\n', log.Find("")));
+    }
+
+    private sealed class CloudResource(string name) : Resource(name), IComputeEnvironmentResource;
+}

@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        section: [slow, crash, failover, membership, disk, corruption, abuse, namespaces, backup, upgrade, build, aspire, windows, libraries, browser, redis, lua, suite, analysis, docs, monitoring, kubernetes, fuzz, simulation]
+        section: [slow, crash, failover, membership, disk, corruption, abuse, namespaces, backup, upgrade, build, aspire, guides, windows, libraries, browser, redis, lua, suite, analysis, docs, monitoring, kubernetes, fuzz, simulation]
     steps:
       - uses: actions/checkout@v4
         with:

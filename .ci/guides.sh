@@ -174,6 +174,12 @@ follow_shipping_guide() {
   check $? "the secrets and the leader's container are the same"
   remove_containers
 
+  add_to_app_host "$(block 'Back up')"
+  run_block "$application" Publish
+  printf '%s\n' BACKUP_KEY_ID=id BACKUP_KEY=key >>"$deploy/.env"
+  [[ $(compose config) == *'AWS_SECRET_ACCESS_KEY: key'*'BACKUP_URL: s3://'* ]]
+  check $? "the nodes get the settings for backups"
+
   add_to_app_host 'builder.AddExecutable("tool", "true", ".");'
   run_commands "$application" "publishing an executable fails" "! $(block Publish)"
   grep -q "'tool' has no image" "$work/step.log"

@@ -117,6 +117,7 @@ public sealed class ApplicationPublishTests : IDisposable
         {
             builder.AddKvStore("db");
             builder.AddExecutable("tool", "tool", ".");
+            builder.AddContainer("reset", "app").WithExplicitStart();
             builder.AddContainer("gpu", "app").WithContainerRuntimeArgs("--gpus=all");
             builder.AddContainer("first", "app").WithHttpEndpoint(targetPort: 80).WithExternalHttpEndpoints();
             builder.AddContainer("second", "app").WithHttpEndpoint(targetPort: 80).WithExternalHttpEndpoints();
@@ -128,18 +129,23 @@ public sealed class ApplicationPublishTests : IDisposable
         Assert.All(
             ["'tool' has no image", "'gpu' has arguments", "'second' has the host port", "'client' refers to 'local'"],
             error => Assert.Contains(error, log));
+        Assert.Contains("'reset' is started by hand", log);
         Assert.Empty(Directory.GetFileSystemEntries(_output.Path));
     }
 
-    [Fact]
-    public async Task A_Compose_file_that_was_written_by_hand_is_not_replaced()
+    [Theory]
+    [InlineData("docker-compose.yaml")]
+    [InlineData("compose.yml")]
+    public async Task A_folder_with_a_Compose_file_that_was_written_by_hand_is_left_alone(string name)
     {
-        File.WriteAllText(ComposePath, "services: {}");
+        var path = Path.Combine(_output.Path, name);
+        File.WriteAllText(path, "services: {}");
 
         var (exitCode, _) = await PublishAsync(builder => builder.AddKvStore("db"));
 
         Assert.Equal(1, exitCode);
-        Assert.Equal("services: {}", File.ReadAllText(ComposePath));
+        Assert.Equal("services: {}", File.ReadAllText(path));
+        Assert.False(File.Exists(EnvPath));
     }
 
     [Fact]
@@ -155,16 +161,23 @@ public sealed class ApplicationPublishTests : IDisposable
         Assert.False(File.Exists(ComposePath));
     }
 
+    // The tools that read a manifest take an image's name literally, so no container can refer to another's build.
     [Fact]
-    public async Task The_manifest_builds_each_image_once()
+    public async Task The_manifest_comes_with_a_warning_and_refers_to_no_image_by_expression()
     {
-        await PublishAsync(builder => builder.AddKvStore("db").WithShards(2), step: "publish-manifest");
+        var (_, log) = await PublishAsync(builder => builder.AddKvStore("db"), step: "publish-manifest");
 
-        var manifest = JsonNode.Parse(File.ReadAllText(Path.Combine(_output.Path, "aspire-manifest.json")))!;
-        var resources = manifest["resources"]!.AsObject();
-        var built = resources.Where(resource => resource.Value!["build"] is not null).Select(resource => resource.Key);
-        Assert.Equal(["db-leader", "db-web"], built);
-        Assert.Equal("{db-leader.containerImage}", $"{resources["db-shard2-primary"]!["image"]}");
+        Assert.Contains("needs a stable host name", log);
+        Assert.DoesNotContain("containerImage", File.ReadAllText(Path.Combine(_output.Path, "aspire-manifest.json")));
+    }
+
+    [LinuxFact(LinuxPrograms)]
+    public async Task The_folder_names_the_deployment_and_paths_outside_it_are_reported()
+    {
+        var (_, log) = await PublishAsync(builder => builder.AddKvStore("db").WithDataBindMount("/srv/db"));
+
+        Assert.Contains($"-{Path.GetFileName(_output.Path).ToLowerInvariant()}'", File.ReadAllText(EnvPath));
+        Assert.Contains("needs these paths: /srv/db", log);
     }
 
     private async Task<JsonObject> PublishServicesAsync(Action<IDistributedApplicationBuilder> configure)

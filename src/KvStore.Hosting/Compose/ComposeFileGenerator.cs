@@ -63,6 +63,8 @@ internal sealed class ComposeFileGenerator(PipelineStepContext context, ComposeV
                     "has replicas. Call WithReplicas only in run mode, and use `docker compose up --scale`.",
                 ContainerFileSystemCallbackAnnotation or ContainerFilesDestinationAnnotation =>
                     "has files that Aspire copies into its container. Use a Dockerfile or WithBindMount instead.",
+                ExplicitStartupAnnotation =>
+                    "is started by hand, but Compose would keep it running. Call ExcludeFromManifest on it.",
                 ContainerRuntimeArgsCallbackAnnotation =>
                     "has arguments for the container runtime. Set them in docker-compose.override.yaml instead.",
                 DockerfileBuildAnnotation { BuildSecrets.Count: > 0 } or

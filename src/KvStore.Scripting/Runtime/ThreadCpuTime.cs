@@ -4,11 +4,13 @@ namespace KvStore.Scripting;
 
 /// <summary>
 /// Measures the CPU time of the current thread, so that a script is not charged while a busy machine runs other
-/// threads. Outside Linux, it falls back to elapsed time.
+/// threads. On Windows, it advances by about 16 ms at a time.
 /// </summary>
 internal static unsafe partial class ThreadCpuTime
 {
-    private const int ClockThreadCpuTimeId = 3; // CLOCK_THREAD_CPUTIME_ID in Linux's <time.h>.
+    private const nint CurrentThreadHandle = -2; // What GetCurrentThread returns on Windows.
+
+    private static readonly int ClockThreadCpuTimeId = OperatingSystem.IsMacOS() ? 16 : 3; // From <time.h>.
 
     // Reading this clock is a system call, which costs as much as a short script. Reading Stopwatch is not.
     private static readonly TimeSpan Resolution = TimeSpan.FromMicroseconds(500);
@@ -36,8 +38,15 @@ internal static unsafe partial class ThreadCpuTime
 
     private static TimeSpan ReadClock()
     {
+        if (OperatingSystem.IsWindows())
+        {
+            return GetThreadTimes(CurrentThreadHandle, out _, out _, out var kernelTicks, out var userTicks) != 0
+                ? TimeSpan.FromTicks(kernelTicks + userTicks)
+                : Stopwatch.GetElapsedTime(0);
+        }
+
         var timespec = stackalloc nint[2]; // Seconds and nanoseconds.
-        if (!OperatingSystem.IsLinux() || clock_gettime(ClockThreadCpuTimeId, timespec) != 0)
+        if (clock_gettime(ClockThreadCpuTimeId, timespec) != 0)
         {
             return Stopwatch.GetElapsedTime(0);
         }
@@ -48,4 +57,8 @@ internal static unsafe partial class ThreadCpuTime
 
     [LibraryImport("libc")]
     private static partial int clock_gettime(int clockId, nint* timespec);
+
+    [LibraryImport("kernel32")]
+    private static partial int GetThreadTimes(
+        nint thread, out long createdAt, out long exitedAt, out long kernelTicks, out long userTicks);
 }

@@ -74,8 +74,8 @@ internal static class ComposeYaml
     private static string Serialize(YamlMappingNode root)
     {
         const string DocumentEndMarker = "...\n";
-        using var writer = new StringWriter { NewLine = "\n" };
+        using var writer = new StringWriter();
         new YamlStream(new YamlDocument(root)).Save(writer, assignAnchors: false);
-        return writer.ToString()[..^DocumentEndMarker.Length];
+        return writer.ToString().ReplaceLineEndings("\n")[..^DocumentEndMarker.Length];
     }
 }

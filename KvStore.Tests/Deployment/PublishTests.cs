@@ -1,6 +1,7 @@
 namespace KvStore.Tests.Deployment;
 
 /// <summary>Tests the Compose file that the AppHost generates.</summary>
+[Trait(Needs.Trait, Needs.Orchestrator)]
 public sealed class PublishTests
 {
     // If this test fails, regenerate docker-compose.yml as CONTRIBUTING.md describes.

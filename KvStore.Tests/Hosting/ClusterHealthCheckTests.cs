@@ -10,6 +10,7 @@ public sealed class ClusterHealthCheckTests
     private const int QuotaMb = 8;
 
     [Fact]
+    [Trait(Needs.Trait, Needs.Orchestrator)]
     public async Task A_cluster_that_is_over_its_quota_from_the_start_is_healthy()
     {
         await using var cluster = await TestCluster.StartAsync(

@@ -3,6 +3,7 @@ using KvStore.Storage;
 namespace KvStore.Tests.Hosting;
 
 /// <summary>Tests the application model that <c>AddKvStore</c> builds, without starting any node.</summary>
+[Trait(Needs.Trait, Needs.Orchestrator)]
 public sealed class KvStoreResourceTests
 {
     [Fact]

@@ -94,7 +94,9 @@ public sealed class NodeStoreTests : IDisposable
         using (var store = Open())
         {
             Append(store, 1, 3);
-            synced = File.ReadAllBytes(SyncedSequencePath);
+            using var file = File.Open(SyncedSequencePath, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
+            synced = new byte[file.Length];
+            file.ReadExactly(synced);
             Append(store, 4, 3);
         }
 
@@ -187,9 +189,15 @@ public sealed class NodeStoreTests : IDisposable
 
             Assert.Equal(["expiring"], FindExpired(store, nowMs: 5));
             Assert.Equal(DataType.Set, store.State.Visible.Read("set"u8).Type);
-            Assert.Empty(Directory.GetFiles(Path.Combine(DatabasePath, "incoming")));
+
+            // Wine lists a deleted hard link for as long as the file is open under another name.
+            if (!OperatingSystem.IsWindows())
+            {
+                Assert.Empty(Directory.GetFiles(Path.Combine(DatabasePath, "incoming")));
+            }
         }
 
+        Assert.Empty(Directory.GetFiles(Path.Combine(DatabasePath, "incoming")));
         using var reopened = Open();
 
         Assert.Equal(["expiring=v1@1", "set=v2@2"], DescribeState(reopened));

@@ -97,6 +97,7 @@ public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    [Trait(Needs.Trait, Needs.Resets)]
     public async Task A_reset_fault_resets_existing_and_new_connections_until_it_is_healed()
     {
         var (client, server) = await ConnectAsync();

@@ -106,12 +106,24 @@ public sealed class MixedShardTests(ITestOutputHelper output)
     {
         await shards.GetNodes(index).WaitForLeaderAsync();
         await Eventually.WaitForAsync(
-            () => shards.CreateClient().GetShardAsync(shards.Primaries[index].Address, default),
+            TryGetInfoAsync,
             info => text is null
-                ? info.Problem is null && info.Members.Contains(info.Name)
-                : info.Problem?.Contains(text, StringComparison.Ordinal) == true,
-            info => $"{info.Problem}",
+                ? info is { Problem: null } && info.Members.Contains(info.Name)
+                : info?.Problem?.Contains(text, StringComparison.Ordinal) == true,
+            info => $"{info?.Problem}",
             $"the problem '{text}'");
+
+        async Task<ShardInfo?> TryGetInfoAsync()
+        {
+            try
+            {
+                return await shards.CreateClient().GetShardAsync(shards.Primaries[index].Address, default);
+            }
+            catch (NodeException e) when (e.IsTransient)
+            {
+                return null;
+            }
+        }
     }
 
     private static Task WaitForValueAsync(ShardedProcesses shards, string key) => Eventually.IsTrueAsync(

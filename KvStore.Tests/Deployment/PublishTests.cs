@@ -11,9 +11,9 @@ public sealed class PublishTests
         var (published, overlay) = await PublishAsync();
 
         var committed = await File.ReadAllTextAsync(Repository.GetPath("docker-compose.yml"));
-        Assert.Equal(published, committed, ignoreLineEndingDifferences: true);
+        Assert.Equal(published, committed);
         var committedOverlay = await File.ReadAllTextAsync(Repository.GetPath("docker-compose.tls.yml"));
-        Assert.Equal(overlay, committedOverlay, ignoreLineEndingDifferences: true);
+        Assert.Equal(overlay, committedOverlay);
     }
 
     [Fact]

@@ -172,12 +172,25 @@ public sealed class ApplicationPublishTests : IDisposable
     }
 
     [LinuxFact(LinuxPrograms)]
-    public async Task The_folder_names_the_deployment_and_paths_outside_it_are_reported()
+    public async Task Paths_outside_the_folder_are_reported()
     {
         var (_, log) = await PublishAsync(builder => builder.AddKvStore("db").WithDataBindMount("/srv/db"));
 
-        Assert.Contains($"-{Path.GetFileName(_output.Path).ToLowerInvariant()}'", File.ReadAllText(EnvPath));
         Assert.Contains("needs these paths: /srv/db", log);
+    }
+
+    [LinuxFact(LinuxPrograms)]
+    public async Task Two_folders_are_two_deployments()
+    {
+        var names = new HashSet<string>();
+        foreach (var folder in new[] { "staging/deploy", "production/deploy" })
+        {
+            await PublishAsync(builder => builder.AddKvStore("db"), folder: folder);
+            var variables = File.ReadAllLines(Path.Combine(_output.Path, folder, ".env"));
+            names.Add(variables.Single(line => line.StartsWith("COMPOSE_PROJECT_NAME", StringComparison.Ordinal)));
+        }
+
+        Assert.Equal(2, names.Count);
     }
 
     private async Task<JsonObject> PublishServicesAsync(Action<IDistributedApplicationBuilder> configure)
@@ -188,12 +201,12 @@ public sealed class ApplicationPublishTests : IDisposable
     }
 
     private async Task<(int ExitCode, string Log)> PublishAsync(
-        Action<IDistributedApplicationBuilder> configure, string step = "publish")
+        Action<IDistributedApplicationBuilder> configure, string step = "publish", string folder = "")
     {
         // This loads the assembly whose metadata locates the nodes' binaries.
         _ = System.Reflection.Assembly.Load("KvStore.AppHost");
         var builder = DistributedApplication.CreateBuilder(
-            ["--operation", "publish", "--step", step, "--output-path", _output.Path]);
+            ["--operation", "publish", "--step", step, "--output-path", Path.Combine(_output.Path, folder)]);
         using var log = new ClusterLog();
         builder.Services.AddLogging(logging => logging.ClearProviders().AddProvider(log));
         configure(builder);

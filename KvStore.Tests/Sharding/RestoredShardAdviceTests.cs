@@ -199,6 +199,27 @@ public sealed class RestoredShardAdviceTests : ShardDisasterTestBase
     }
 
     [Fact]
+    public async Task After_a_restore_the_errors_lead_to_the_end_of_an_interrupted_removal()
+    {
+        var third = await AddThirdAsync();
+        await SetAsync(First, "b", "old");
+        await BackUpAsync();
+        await third.Primary.DisposeAsync();
+        await third.Nodes.StopAllAsync();
+        await StartRestoredAsync(await RestoreAsync(), First, Second, third);
+        await Task.WhenAll(First.WaitForProblemAsync("shard3"), Second.WaitForProblemAsync("shard3"));
+        await GetMembers(First).DeclareLostAsync(third.Name); // The command's first step.
+        await First.WaitForProblemAsync("run kvstore shard recover shard1");
+
+        (await First.RunToolAsync("shard recover shard1")).AssertError(1, "name it too if it is lost");
+        (await First.RunToolAsync("shard recover shard1 shard3")).AssertError(1, "pass --remove");
+        (await First.RunToolAsync("shard recover shard1 shard3 --remove")).AssertError(1, "leave it out");
+        (await First.RunToolAsync("shard recover shard3 --remove --accept-data-loss")).AssertSuccess();
+
+        await First.WaitForAsync("GET b", "$3 old");
+    }
+
+    [Fact]
     public async Task A_restored_shard_serves_once_a_shard_that_has_missed_a_removal_reaches_the_others()
     {
         var third = await AddThirdAsync();

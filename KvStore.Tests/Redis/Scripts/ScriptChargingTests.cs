@@ -55,34 +55,10 @@ public sealed class ScriptChargingTests
     [MemberData(nameof(Work))]
     public void Work_is_charged_before_the_script_goes_on(string setup, string work, int minSteps)
     {
-        using var store = new CommandHarness();
-        var txn = store.BeginTransaction();
+        // Windows counts CPU time in ticks of 16 ms, so short work is charged only in some of the runs.
+        var runs = Enumerable.Range(0, OperatingSystem.IsWindows() ? 100 : 1);
 
-        // Building a string charges the CPU time of the setup.
-        var source = $"local _ {setup} string.rep('x', 2e3) redis.call('mark') {work} redis.call('mark')";
-        var script = Script.GetOrCompile(Encoding.ASCII.GetBytes(source), txn);
-        var argument = new byte[setup.Contains("ARGV", StringComparison.Ordinal) ? 2_000_000 : 0];
-        var request = Arguments.Create("EVAL"u8.ToArray(), default, "0"u8.ToArray(), argument);
-        var marks = new List<long>();
-
-        var reply = ScriptEngine.Run(script, (_, call, _) => Execute(call), txn, request, 0, isReadOnly: false);
-
-        Assert.Equal(ReplyKind.Null, reply.Kind);
-        Assert.InRange(marks[1] - marks[0], minSteps, long.MaxValue);
-
-        Reply Execute(Arguments call)
-        {
-            switch (call.GetString(0))
-            {
-                case "get":
-                    return new byte[2_000_000];
-                case "lrange":
-                    return Enumerable.Repeat<Reply>(1, 20_000).ToArray();
-                default:
-                    marks.Add(txn.Budget.Steps);
-                    return Reply.Ok;
-            }
-        }
+        Assert.Contains(runs.Select(_ => CountSteps(setup, work)), steps => steps >= minSteps);
     }
 
     [Theory]
@@ -164,6 +140,38 @@ public sealed class ScriptChargingTests
     [Fact]
     public void A_compilation_ends_at_its_timeout() => Assert.Throws<ScriptLimitException>(
         () => LuaCompiler.Compile("return 1", "@user_script", new CancellationToken(canceled: true)));
+
+    private static long CountSteps(string setup, string work)
+    {
+        using var store = new CommandHarness();
+        var txn = store.BeginTransaction();
+
+        // Building a string charges the CPU time of the setup.
+        var source = $"local _ {setup} string.rep('x', 2e3) redis.call('mark') {work} redis.call('mark')";
+        var script = Script.GetOrCompile(Encoding.ASCII.GetBytes(source), txn);
+        var argument = new byte[setup.Contains("ARGV", StringComparison.Ordinal) ? 2_000_000 : 0];
+        var request = Arguments.Create("EVAL"u8.ToArray(), default, "0"u8.ToArray(), argument);
+        var marks = new List<long>();
+
+        var reply = ScriptEngine.Run(script, (_, call, _) => Execute(call), txn, request, 0, isReadOnly: false);
+
+        Assert.Equal(ReplyKind.Null, reply.Kind);
+        return marks[1] - marks[0];
+
+        Reply Execute(Arguments call)
+        {
+            switch (call.GetString(0))
+            {
+                case "get":
+                    return new byte[2_000_000];
+                case "lrange":
+                    return Enumerable.Repeat<Reply>(1, 20_000).ToArray();
+                default:
+                    marks.Add(txn.Budget.Steps);
+                    return Reply.Ok;
+            }
+        }
+    }
 
     private static string Repeat(string statement, int count) => string.Join(' ', Enumerable.Repeat(statement, count));
 }

@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Text.RegularExpressions;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
@@ -28,7 +29,8 @@ internal static partial class ComposeFolder
         // This names the volumes. It differs between two folders, such as staging and production, and outlasts a move.
         var variables = new EnvFile(Path.Combine(directory, ".env"));
         var application = context.Services.GetRequiredService<IHostEnvironment>().ApplicationName;
-        var deployment = $"{application}-{new DirectoryInfo(directory).Name}".ToLowerInvariant();
+        var folderHash = SHA256.HashData(Encoding.UTF8.GetBytes(Path.GetFullPath(path)));
+        var deployment = $"{application}-{Convert.ToHexString(folderHash, 0, 4)}".ToLowerInvariant();
         variables.AddIfAbsent("COMPOSE_PROJECT_NAME", SeparatorRegex().Replace(deployment, "-").Trim('-'));
 
         var generator = new ComposeFileGenerator(context, new ComposeValues(variables.FormatParameter));

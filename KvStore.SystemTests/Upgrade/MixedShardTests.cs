@@ -105,12 +105,13 @@ public sealed class MixedShardTests(ITestOutputHelper output)
     private static async Task WaitForProblemAsync(ShardedProcesses shards, int index, string? text)
     {
         await shards.GetNodes(index).WaitForLeaderAsync();
+        string? error = null;
         await Eventually.WaitForAsync(
             TryGetInfoAsync,
             info => text is null
                 ? info is { Problem: null } && info.Members.Contains(info.Name)
                 : info?.Problem?.Contains(text, StringComparison.Ordinal) == true,
-            info => $"{info?.Problem}",
+            info => $"{(info is null ? error : info.Problem)}",
             $"the problem '{text}'");
 
         async Task<ShardInfo?> TryGetInfoAsync()
@@ -121,6 +122,7 @@ public sealed class MixedShardTests(ITestOutputHelper output)
             }
             catch (NodeException e) when (e.IsTransient)
             {
+                error = e.Message;
                 return null;
             }
         }

@@ -59,7 +59,8 @@ public static class Program
                 PrivateFiles.RestrictProcess();
                 KeyComparer.RandomizeHashes();
                 NativeHeap.LimitRetainedMemory();
-                return await ReportErrorsAsync("node", () => NodeHost.RunAsync(args, time ?? BootTimeProvider.Instance));
+                return await ReportErrorsAsync(
+                    "node", () => NodeHost.RunAsync(args, time ?? BootTimeProvider.Instance));
         }
     }
 

@@ -29,7 +29,7 @@ internal sealed unsafe class BreakpointClock : TimeProvider, IDisposable
     private long _advancedAt;
     private long _resumesAt;
 
-    /// <param name="path">The file that the processes share. It is empty or missing before the first one starts.</param>
+    /// <param name="path">The file that the processes share. It is empty or missing at first.</param>
     /// <exception cref="InvalidOperationException">All slots are taken.</exception>
     public BreakpointClock(string path, int processId, TimeProvider realTime)
     {

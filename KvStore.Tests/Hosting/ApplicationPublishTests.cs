@@ -20,7 +20,7 @@ public sealed class ApplicationPublishTests : IDisposable
     public void Dispose() => _output.Dispose();
 
     [LinuxFact(LinuxPrograms)]
-    public async Task Clusters_and_shards_get_volumes_restart_policies_and_two_builds()
+    public async Task Clusters_and_shards_get_volumes_restart_policies_and_one_build()
     {
         var services = await PublishServicesAsync(builder =>
         {
@@ -31,8 +31,9 @@ public sealed class ApplicationPublishTests : IDisposable
 
         Assert.All(services, service => Assert.Equal("unless-stopped", $"{service.Value!["restart"]}"));
         Assert.All(services, service => Assert.Null(service.Value!["ports"]));
-        Assert.Equal(2, services.Count(service => service.Value!["build"] is not null));
-        Assert.True(File.Exists(Path.Combine(_output.Path, $"{services["db-web"]!["build"]!["context"]}/Dockerfile")));
+        var build = Assert.Single(services, service => service.Value!["build"] is not null).Value!["build"]!;
+        Assert.True(File.Exists(Path.Combine(_output.Path, $"{build["context"]}/Dockerfile")));
+        Assert.Equal("/app/KvStore.Web.dll", $"{services["db-web"]!["entrypoint"]![1]}");
         Assert.Contains("db-shard2-follower1-data:/data", $"{services["db-shard2-follower1"]!["volumes"]}");
         Assert.Equal("service_healthy", $"{services["app"]!["depends_on"]!["db-shard2-primary"]!["condition"]}");
         Assert.Matches(

@@ -39,7 +39,7 @@ internal static partial class ComposeFolder
         // A failed or interrupted build leaves the previous output as it was.
         var staging = Path.Combine(directory, $"{Contexts}.partial");
         DeleteIfExists(staging);
-        AddClusterImages(context.Model, services, staging);
+        AddClusterImage(context.Model, services, staging);
         foreach (var project in context.Model.GetProjectResources().Where(project => !project.IsExcludedFromPublish()))
         {
             var folder = Path.Combine(staging, project.Name);
@@ -99,24 +99,26 @@ internal static partial class ComposeFolder
         }
     }
 
-    // The first service with an image builds it for the others.
-    private static void AddClusterImages(
+    // The first service builds one image for all. Two concurrent builds can each cache their own copy of a shared
+    // layer. The next build may then pick the other copy, and the image's new ID makes Compose restart all nodes.
+    private static void AddClusterImage(
         DistributedApplicationModel model, Dictionary<string, ComposeService> services, string staging)
     {
         var cluster = model.Resources.OfType<KvStoreResource>().First();
         BuildContexts.WriteCluster(cluster, Path.Combine(staging, cluster.Name));
-        var built = new HashSet<ClusterImage>();
+        object? build = new { context = $"{Contexts}/{cluster.Name}", target = ClusterImage.Node.Stage };
         foreach (var (name, service) in services.ToList())
         {
             if (ClusterImage.Find(model, name) is { } image)
             {
-                var isFirst = built.Add(image);
                 services[name] = service with
                 {
-                    Image = $"${{COMPOSE_PROJECT_NAME}}-kvstore-{image.Stage}",
-                    Build = isFirst ? new { context = $"{Contexts}/{cluster.Name}", target = image.Stage } : null,
+                    Image = "${COMPOSE_PROJECT_NAME}-kvstore",
+                    Build = build,
+                    Entrypoint = ["dotnet", $"/app/{image.Program}.dll"],
                     PullPolicy = "never",
                 };
+                build = null;
             }
         }
     }

@@ -3,6 +3,7 @@ using Aspire.Hosting.ApplicationModel;
 namespace KvStore.Hosting;
 
 /// <summary>One of the two images that the containers of a cluster run.</summary>
+/// <remarks>The folder that the package publishes runs both programs from the node's image.</remarks>
 /// <param name="Stage">The stage of the package's Dockerfile.</param>
 /// <param name="Program">The name of the assembly that the image starts.</param>
 internal sealed record ClusterImage(string Stage, string Program)

@@ -115,7 +115,7 @@ internal static partial class ComposeFolder
                 {
                     Image = "${COMPOSE_PROJECT_NAME}-kvstore",
                     Build = build,
-                    Entrypoint = ["dotnet", $"/app/{image.Program}.dll"],
+                    Entrypoint = service.Entrypoint is [_, ..] own ? own : ["dotnet", $"/app/{image.Program}.dll"],
                     PullPolicy = "never",
                 };
                 build = null;

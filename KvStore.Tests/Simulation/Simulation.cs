@@ -32,6 +32,7 @@ internal static class Simulation
 
         var world = new World(plan.Seed, isTracing, plan.NodeCount, plan.SpareCount) { Workloads = plan.Workloads };
         var faults = new FaultInjector(world);
+        var liveness = new LivenessPhase(world, faults);
         var failure = CaptureFailure(bug, () =>
         {
             RandomizeParameters(world, plan);
@@ -46,13 +47,16 @@ internal static class Simulation
             {
                 faults.RepairAll();
                 Heal(world);
-                new LivenessPhase(world, faults).Run(plan);
+                liveness.Run(plan);
             }
 
             RunRecoveryPhase(world);
         });
         return new SimulationResult(
-            failure, world.Oracle.CommitIndex, world.Time.Now, faults.Injected, world.Counts, world.TraceLines);
+            failure, world.Oracle.CommitIndex, world.Time.Now, faults.Injected, world.Counts, world.TraceLines)
+        {
+            LongestOutage = liveness.LongestOutage,
+        };
     }
 
     /// <summary>Runs an action with a bug injected on the current thread.</summary>

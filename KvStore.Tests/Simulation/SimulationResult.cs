@@ -13,4 +13,8 @@ internal sealed record SimulationResult(
     TimeSpan Duration,
     IReadOnlyList<InjectedFault> Faults,
     SimulationCounts Counts,
-    IReadOnlyList<string> Trace);
+    IReadOnlyList<string> Trace)
+{
+    /// <inheritdoc cref="LivenessPhase.LongestOutage"/>
+    public TimeSpan? LongestOutage { get; init; }
+}

@@ -17,7 +17,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     // One success could be luck, so writes must keep succeeding.
     private static readonly TimeSpan RequiredProgress = TimeSpan.FromSeconds(20);
 
-    // Bounds each step of the phase, including the time in which the core is paused or receives a snapshot.
+    // Bounds each step of the phase, apart from the time in which writes wait for a snapshot that advances.
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(120);
 
     private readonly SnapshotProgress _snapshots = new(world);
@@ -27,6 +27,9 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     private WriteGap _gap = new(world);
     private ulong _probeCount;
     private bool _isOver;
+
+    /// <summary>The longest time without a successful write, whatever its excuse; null if none was required.</summary>
+    public TimeSpan? LongestOutage { get; private set; }
 
     /// <summary>Runs the phase, and ends its faults. Call it when all other faults have been repaired.</summary>
     public void Run(SimulationPlan plan)
@@ -100,8 +103,8 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     /// <param name="outside">The members that are not in the core.</param>
     public void RequireProgress(List<Machine> outside)
     {
-        var startedAt = world.Time.Now;
-        var lastProgressAt = startedAt;
+        var lastProgressAt = world.Time.Now;
+        var deadline = lastProgressAt + Timeout;
         TimeSpan? progressSince = null;
         _gap = new WriteGap(world);
 
@@ -116,11 +119,16 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             }
 
             var awaitsSnapshot = GetAwaitedReceivers(outside).FindAll(TryAllowSnapshot).Count > 0;
-            var hasProgress = awaitsSnapshot || MayWaitForSlowDisk(outside) ? hasCommit : hasSuccess;
-            var isOverdue = world.Time.Now - startedAt >= Timeout;
+            if (awaitsSnapshot && !hasSuccess)
+            {
+                deadline += PollInterval;
+            }
+
+            var isOverdue = world.Time.Now >= deadline;
+            LongestOutage = TimeSpans.Max(LongestOutage ?? TimeSpan.Zero, world.Time.Now - lastProgressAt);
 
             // A gap is reported when it ends, so that the failure states its length.
-            if (isOverdue || (hasProgress && _gap.IsViolation))
+            if (isOverdue || (hasSuccess && _gap.IsViolation))
             {
                 var leaders = world.Machines.Select(machine => machine.Replica?.Raft.LeaderId ?? "none");
                 var problem = isOverdue
@@ -130,7 +138,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
                     + $"The nodes follow {string.Join(", ", leaders)}.");
             }
 
-            if (hasProgress)
+            if (hasSuccess)
             {
                 lastProgressAt = world.Time.Now;
                 progressSince = progressSince is null || _gap.IsLong ? lastProgressAt : progressSince;
@@ -200,7 +208,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
                 Simulation.HealAndConverge(world);
                 outside.ForEach(machine => machine.Crash());
             }
-            else if (world.Leader is { } leader && !TryLowerWriteQuorum(leader))
+            else if (world.Leader is { } leader && !TryLowerUnreachableWriteQuorum(leader))
             {
                 leader.Post(replica => world.RemoveMember(replica, lost));
             }
@@ -220,12 +228,12 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         || (machine.IsAwaitingPromotion && world.Oracle.CommittedConfig.IsVoter(machine.Name)));
 
     /// <summary>
-    /// An operator lowers the write quorum to the commit quorum. The log is kept for further followers only within a
-    /// bound, so if writes outrun them they can need one snapshot after another (Rule 12).
+    /// An operator lowers a write quorum that no election quorum can meet to the highest that one can, which is the
+    /// default: 3 for six nodes.
     /// </summary>
-    public bool TryLowerWriteQuorum(Machine leader)
+    public bool TryLowerUnreachableWriteQuorum(Machine leader)
     {
-        var maxWriteQuorum = Math.Max(1, ExpectedConfig.GetTolerance(world.Oracle.CommittedConfig.NewHalf.Length));
+        var maxWriteQuorum = Math.Max(1, world.Oracle.CommittedConfig.NewHalf.Length / 2);
         if (leader.Replica!.Raft.LatestSettings!.WriteQuorum <= maxWriteQuorum)
         {
             return false;
@@ -349,19 +357,6 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         return _snapshotsSinceSuccess.Count(snapshot => snapshot.Receiver == receiver.Id) <= MaxSnapshotsPerNode;
     }
 
-    // A leader that reaches only a part of the core may owe its majority to a follower with a slow disk. It is not
-    // replaced (Rule 4), and its writes are committed but can time out before that.
-    private bool MayWaitForSlowDisk(List<Machine> outside) =>
-        world.Leader is { } leader
-        && outside.Contains(leader)
-        && outside.Exists(machine => machine != leader && machine.SyncTime is not null)
-        && world.Members.Except(outside).Any(machine => !Reaches(leader, machine.Name));
-
-    private bool Reaches(Machine leader, string name) =>
-        leader.Replica!.Raft.FindPeer(name) is { IsConnected: true }
-        && IsLinkUp(leader.Name, name)
-        && IsLinkUp(name, leader.Name);
-
     // Runs for one interval, and returns whether a write succeeded in it, and whether an entry was committed.
     private (bool HasSuccess, bool HasCommit) Poll()
     {
@@ -378,7 +373,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     // The other clients may be waiting for a node outside the core.
     private void Probe(Machine leader)
     {
-        TryLowerWriteQuorum(leader);
+        TryLowerUnreachableWriteQuorum(leader);
         _probeCount++;
         var command = new SimulatedCommand(_probeCount, [(ProbeKey, KeyOperation.Put)]) { RequiresCommit = true };
         var knowledge = world.Oracle.CaptureClientKnowledge(command.Keys);

@@ -126,7 +126,8 @@ internal sealed class ShardSimulation(List<World> shards)
             foreach (var (shard, phase) in shards.Zip(phases))
             {
                 shard.IsStopping = _world.Time.Now >= stopAt;
-                shard.Machines.FindAll(node => node.IsLeader).ForEach(leader => phase.TryLowerWriteQuorum(leader));
+                shard.Machines.FindAll(node => node.IsLeader)
+                    .ForEach(leader => phase.TryLowerUnreachableWriteQuorum(leader));
             }
 
             var isHealthy = !phases.Zip(outside).Any(pair => pair.First.HasCoreLostStore(pair.Second));

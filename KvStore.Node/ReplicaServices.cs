@@ -58,6 +58,7 @@ internal static class ReplicaServices
             provider.GetRequiredService<PeerNetwork>().CheckConnections,
             provider.GetRequiredService<Watchdog>().Loop,
             GetTime(provider)));
+        services.AddSingleton<DiskWaitReporter>();
         services.AddSingleton<ReplicationLoop>();
         services.AddSingleton<ClientPause>();
         services.AddSingleton<LoopMaintenance>();
@@ -75,6 +76,7 @@ internal static class ReplicaServices
         _ = provider.GetRequiredService<NodeStore>();
         provider.GetRequiredService<Watchdog>().Start();
         provider.GetRequiredService<LoopThread>().Start();
+        provider.GetRequiredService<DiskWaitReporter>().Start();
         var maintenance = provider.GetRequiredService<LoopMaintenance>();
         maintenance.Start();
         ObserveMetrics(provider, maintenance);
@@ -88,7 +90,9 @@ internal static class ReplicaServices
         var alarms = provider.GetRequiredService<Alarms>();
         var supervisor = provider.GetRequiredService<StoreSupervisor>();
         var replica = supervisor.Open(options, Random.Shared, logger, CreateReplica);
-        replica.LogWriter.OnFsync = provider.GetRequiredService<NodeMetrics>().RecordFsync;
+        var metrics = provider.GetRequiredService<NodeMetrics>();
+        replica.LogWriter.OnFsync = metrics.RecordFsync;
+        replica.OnElected = metrics.RecordElection;
         return replica;
 
         Replica CreateReplica(ReplicaOptions replicaOptions, NodeStore store, StoreHealth health)

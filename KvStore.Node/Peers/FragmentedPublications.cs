@@ -6,7 +6,7 @@ namespace KvStore.Node.Peers;
 /// Carries large batches of pub/sub frames over one peer connection, in both directions. They travel in fragments, of
 /// which only a few are unacknowledged at a time, so a Raft message never queues behind more than those.
 /// </summary>
-/// <remarks>One thread at a time may receive. The other members are for the replication loop.</remarks>
+/// <remarks>One thread at a time may receive. The other members need the connection's send lock.</remarks>
 internal sealed class FragmentedPublications
 {
     private const int FragmentBytes = 128 << 10;

@@ -57,6 +57,7 @@ internal static class MessageCodec
         MessageJsonContext.Default.ScrubRequest,
         MessageJsonContext.Default.NotMember,
         MessageJsonContext.Default.ClusterNotice,
+        MessageJsonContext.Default.FitnessReport,
     ];
 
     private static readonly JsonSerializerOptions ReadOptions = new(MessageJsonContext.Default.Options)

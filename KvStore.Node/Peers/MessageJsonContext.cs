@@ -1,5 +1,6 @@
 using System.Text.Json.Serialization;
 using KvStore.Node.Integrity;
+using KvStore.Node.Replication;
 
 namespace KvStore.Node.Peers;
 
@@ -28,4 +29,5 @@ namespace KvStore.Node.Peers;
 [JsonSerializable(typeof(ScrubRequest))]
 [JsonSerializable(typeof(NotMember))]
 [JsonSerializable(typeof(ClusterNotice))]
+[JsonSerializable(typeof(FitnessReport))]
 internal sealed partial class MessageJsonContext : JsonSerializerContext;

@@ -1,5 +1,6 @@
 using System.IO.Pipelines;
 using System.Net.Sockets;
+using KvStore.Node.Replication;
 using KvStore.Storage;
 
 namespace KvStore.Node.Peers;
@@ -8,7 +9,7 @@ namespace KvStore.Node.Peers;
 /// A connection to a peer: one stream of <see cref="MessageCodec"/> frames in each direction. Messages are one-way; the
 /// connection does not match responses to requests.
 /// </summary>
-/// <remarks>Only the replication loop sends and checks the keep-alives, so the send buffers need no lock.</remarks>
+/// <remarks>The replication loop sends, and another thread while the loop waits for the disk.</remarks>
 /// <param name="onMessage">Called for each received message.</param>
 /// <param name="onWritable">
 /// Called when more data might be waiting for <see cref="SendBuffered"/>, such as after an asynchronous write.
@@ -20,7 +21,7 @@ internal sealed class PeerConnection(
     private const int MaxPendingPublicationBytes = 4 << 20; // Small, because log entries queue behind publications.
     private const int MaxRetainedBufferBytes = 1 << 20;
 
-    // Followers normally send each other nothing, and a machine that fails does not close its connections.
+    // A failed machine does not close its connections, and followers before format 8 send each other nothing.
     private static readonly TimeSpan KeepAliveInterval = TimeSpan.FromSeconds(2);
 
     // Longer than the election timeout, because closing the connection to a silent leader restarts the election timer.
@@ -29,6 +30,7 @@ internal sealed class PeerConnection(
     private static readonly TimeSpan LargeBufferRetention = TimeSpan.FromSeconds(2);
 
     private readonly FragmentedPublications _fragments = new();
+    private readonly Lock _sendGate = new();
 
     // Double buffering: messages collect in _pending while _inFlight is being written.
     private ArrayBufferWriter<byte> _pending = new();
@@ -38,6 +40,7 @@ internal sealed class PeerConnection(
     private long _lastSentAt = time.GetTimestamp();
     private long _lastLargeWriteAt;
     private long _lastReceivedAt = time.GetTimestamp();
+    private int _peerDiskWaitMs; // According to the last message.
 
     /// <summary>Returns whether this node has subscribers. Without any, published messages are not decoded.</summary>
     public Func<bool> HasSubscribers { get; init; } = static () => true;
@@ -57,6 +60,7 @@ internal sealed class PeerConnection(
     /// <summary>Buffers a Raft message. If the buffer is full the message is dropped, and Raft retransmits.</summary>
     public void Send(Message message)
     {
+        using var scope = _sendGate.EnterScope();
         if (_pending.WrittenCount < MaxPendingBytes) // Otherwise the message is dropped, to bound memory.
         {
             MessageCodec.Write(message, _pending);
@@ -67,6 +71,7 @@ internal sealed class PeerConnection(
     /// <param name="publications">The messages, already in wire format. They must not change.</param>
     public void Publish(ReadOnlyMemory<byte> publications)
     {
+        using var scope = _sendGate.EnterScope();
         if (publications.Length > Limits.LargeBytes || _fragments.IsSending)
         {
             _fragments.Enqueue(publications);
@@ -81,6 +86,7 @@ internal sealed class PeerConnection(
     /// <summary>Transmits everything that is buffered, in one write.</summary>
     public void SendBuffered()
     {
+        using var scope = _sendGate.EnterScope();
         _fragments.WriteTo(_pending);
 
         // While a write is in progress, the data stays buffered for a later call.
@@ -135,16 +141,18 @@ internal sealed class PeerConnection(
             Send(notice);
         }
 
+        using var scope = _sendGate.EnterScope();
         if (time.GetElapsedTime(_lastSentAt) > KeepAliveInterval && _pending.WrittenCount == 0)
         {
             _pending.Write(new byte[sizeof(int)]); // A keep-alive is a frame of length 0.
         }
     }
 
-    /// <summary>Aborts the connection if the peer has sent nothing for some time.</summary>
+    /// <summary>Aborts the connection if the peer's replication loop has sent nothing for some time.</summary>
     public void AbortIfSilentFor(TimeSpan duration)
     {
-        if (time.GetElapsedTime(LastReceivedAt) > duration)
+        var diskWait = TimeSpan.FromMilliseconds(Volatile.Read(ref _peerDiskWaitMs));
+        if (time.GetElapsedTime(LastReceivedAt) + diskWait > duration)
         {
             Abort();
         }
@@ -165,6 +173,7 @@ internal sealed class PeerConnection(
                 var unread = read.Buffer;
                 while (TryReadMessage(ref unread, out var message))
                 {
+                    Volatile.Write(ref _peerDiskWaitMs, message is FitnessReport report ? report.DiskWaitMs : 0);
                     if (message is PublicationFragment fragment)
                     {
                         OnFragment(fragment);

@@ -14,6 +14,13 @@ internal sealed class PeerNetwork(PeerDirectory peers) : IPeerNetwork
 
     public void Send(string to, Message message) => peers.Find(to)?.Connection?.Send(message);
 
+    public void SendNow(string to, Message message)
+    {
+        var connection = peers.Find(to)?.Connection;
+        connection?.Send(message);
+        connection?.SendBuffered();
+    }
+
     public void SendBuffered()
     {
         foreach (var peer in peers.All)

@@ -56,7 +56,7 @@ internal sealed class RemoteNode(string id, string ownId, TimeProvider time)
     /// <summary>Selects one connection among the attempts of both nodes.</summary>
     public ConnectionSlot Slot { get; } = new(hasPriority: string.CompareOrdinal(ownId, id) < 0, time);
 
-    /// <summary>The current connection, or null. Only the replication loop sets it and sends on it.</summary>
+    /// <summary>The current connection, or null. Only the replication loop sets it.</summary>
     public PeerConnection? Connection { get; set; }
 
     // Both directions fail over and over, so a fixed precedence keeps the message from alternating.

@@ -14,7 +14,7 @@ internal sealed class Applier(
     ReplicaOptions options,
     StateMachine state,
     RaftNode raft,
-    SlowDiskDetector disk,
+    SyncMonitor disk,
     RangeHasher hasher,
     ClusterTime clock,
     Random random,
@@ -142,7 +142,10 @@ internal sealed class Applier(
         var isIngested = state.EndApply();
         if (isIngested)
         {
-            disk.RecordIngestion(clock.Elapsed - startedAt, raft.Status.Now);
+            // An ingestion blocks the loop for two fsyncs, which can take a busy leader longer than its log's.
+            var now = clock.Elapsed;
+            disk.Record((now - startedAt) / 2, now - ((now - startedAt) / 2));
+            disk.Record((now - startedAt) / 2, now);
         }
 
         raft.AppliedTo(state.AppliedIndex);

@@ -10,12 +10,13 @@ internal static partial class RaftEventLog
         Action write = raftEvent switch
         {
             RaftEvent.CampaignStarted e => () => CampaignStarted(logger, e.Term),
-            RaftEvent.VoteRequested e => () => VoteRequested(logger, e.CandidateId, e.Term),
-            RaftEvent.BecameLeader e => () => BecameLeader(logger, e.Term),
+            RaftEvent.BecameLeader e => () => BecameLeader(logger, e.Term, e.Change.Description),
             RaftEvent.SteppedDown e => () => SteppedDown(logger, e.NewTerm),
-            RaftEvent.LeaderDiscovered e => () => LeaderDiscovered(logger, e.LeaderId, e.Term),
-            RaftEvent.LeadershipTransferStarted e => () => LeadershipTransferStarted(logger, e.PeerId, e.Term),
-            RaftEvent.LeadershipTransferFailed e => () => LeadershipTransferFailed(logger, e.PeerId, e.Term),
+            RaftEvent.LeaderDiscovered e => () => LeaderDiscovered(logger, e.LeaderId, e.Term, e.Change.Description),
+            RaftEvent.LeadershipTransferStarted e =>
+                () => LeadershipTransferStarted(logger, e.PeerId, e.Term, e.Change.Description),
+            RaftEvent.LeadershipTransferFailed e =>
+                () => LeadershipTransferFailed(logger, e.PeerId, e.Term, e.Change.Description),
             RaftEvent.LearnerAdded e => () => LearnerAdded(logger, e.PeerId, e.Url, e.Index),
             RaftEvent.JointConfigurationEntered e => () => JointConfigurationEntered(logger, e.PeerId, e.Role, e.Index),
             RaftEvent.MemberAdded e => () => MemberAdded(logger, e.PeerId, e.Index),
@@ -42,24 +43,21 @@ internal static partial class RaftEventLog
     [LoggerMessage(1000, LogLevel.Information, "Starting an election for term {Term}.")]
     private static partial void CampaignStarted(ILogger logger, long term);
 
-    [LoggerMessage(1001, LogLevel.Information, "Became leader in term {Term}.")]
-    private static partial void BecameLeader(ILogger logger, long term);
+    [LoggerMessage(1001, LogLevel.Information, "Became leader in term {Term}, because {Reason}.")]
+    private static partial void BecameLeader(ILogger logger, long term, string reason);
 
     [LoggerMessage(1002, LogLevel.Warning, "Stepped down as leader because term {Term} has started.")]
     private static partial void SteppedDown(ILogger logger, long term);
 
-    [LoggerMessage(1003, LogLevel.Information, "Following leader {LeaderId} in term {Term}.")]
-    private static partial void LeaderDiscovered(ILogger logger, string leaderId, long term);
+    [LoggerMessage(1003, LogLevel.Information, "Following leader {LeaderId} in term {Term}, elected because {Reason}.")]
+    private static partial void LeaderDiscovered(ILogger logger, string leaderId, long term, string reason);
 
-    [LoggerMessage(1004, LogLevel.Information, "Transferring leadership to {PeerId} in term {Term}.")]
-    private static partial void LeadershipTransferStarted(ILogger logger, string peerId, long term);
+    [LoggerMessage(1004, LogLevel.Information, "Transferring leadership to {PeerId} in term {Term}, because {Reason}.")]
+    private static partial void LeadershipTransferStarted(ILogger logger, string peerId, long term, string reason);
 
     [LoggerMessage(1005, LogLevel.Warning,
-        "The leadership transfer to {PeerId} timed out; this node remains leader in term {Term}.")]
-    private static partial void LeadershipTransferFailed(ILogger logger, string peerId, long term);
-
-    [LoggerMessage(1006, LogLevel.Debug, "{CandidateId} requests this node's vote in term {Term}.")]
-    private static partial void VoteRequested(ILogger logger, string candidateId, long term);
+        "The leadership transfer to {PeerId} timed out; this node remains leader in term {Term}, although {Reason}.")]
+    private static partial void LeadershipTransferFailed(ILogger logger, string peerId, long term, string reason);
 
     [LoggerMessage(1020, LogLevel.Warning,
         "Truncated the uncommitted entries after index {Index}, which {PeerId} does not have. "

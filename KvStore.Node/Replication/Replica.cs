@@ -65,7 +65,7 @@ internal sealed class Replica
         _writes = new PendingWrites(Raft, Commands, Statistics);
         _reads = new PendingReads(RaftNode, options.WriteTimeout);
         _scheduler = new CommandScheduler(Commands, Executor, runner, Clock, threads, options.MaxCommandTime);
-        Policies = new ReplicaPolicies(options, store, RaftNode, Alarms);
+        Policies = new ReplicaPolicies(options, store, RaftNode, network, Alarms);
         var appender = new LogAppender(options, store, RaftNode, Commands.Blocked, _writes, Clock);
         Fences = new AttemptFences(Raft, Clock);
         Recovery = new SessionRecovery(store, Raft, Fences, _reads, Clock, _inbox.RunOnWorker);
@@ -178,6 +178,9 @@ internal sealed class Replica
     /// <summary>The cluster time, in milliseconds since the Unix epoch. Thread-safe.</summary>
     public long NowMs => Clock.NowMs;
 
+    /// <summary>Called on the loop whenever this node has become the leader.</summary>
+    public Action<LeaderChangeReason>? OnElected { get; set; }
+
     private TimeSpan Now => Clock.Elapsed;
 
     /// <summary>
@@ -279,7 +282,7 @@ internal sealed class Replica
             _proposer.ProposePending();
         }
 
-        _inbox.DeliverMessages(RaftNode, Comparison);
+        _inbox.DeliverMessages(RaftNode, Comparison, Policies.Fitness);
         Policies.BeforeReady();
         ProcessReady(RaftNode.Ready());
         PublishHealth();
@@ -302,7 +305,8 @@ internal sealed class Replica
         }
 
         var requestDeadline = Min(_scheduler.ExclusiveDeadline, Min(_writes.NextDeadline, _reads.NextDeadline));
-        var nextDeadline = Min(Min(RaftNode.NextTimer, Comparison.NextTimer), requestDeadline);
+        var nextTimer = Min(RaftNode.NextTimer, Min(Comparison.NextTimer, Policies.Fitness.NextTimer));
+        var nextDeadline = Min(nextTimer, requestDeadline);
         var wait = Min(nextDeadline - Now, Min(untilApply, untilStatus));
         if (mayPropose && _proposer.PostponedUntil is { } postponedUntil)
         {
@@ -404,7 +408,7 @@ internal sealed class Replica
         }
 
         RaftNode.Advance(fsyncTime ?? TimeSpan.Zero);
-        Policies.AfterAdvance(fsyncTime);
+        Policies.AfterAdvance(fsyncTime, Now);
         Reads.PublishLeaderReads(ready); // The fsync can have advanced the commit index.
         if (!_scheduler.IsBackdating)
         {
@@ -420,9 +424,14 @@ internal sealed class Replica
     {
         foreach (var raftEvent in events)
         {
-            if (raftEvent is RaftEvent.BecameLeader or RaftEvent.LeaderDiscovered)
+            if (raftEvent is RaftEvent.BecameLeader elected)
             {
-                StatusPublisher.OnLeaderKnown();
+                StatusPublisher.OnLeaderKnown(elected.Change);
+                OnElected?.Invoke(elected.Change.Reason);
+            }
+            else if (raftEvent is RaftEvent.LeaderDiscovered discovered)
+            {
+                StatusPublisher.OnLeaderKnown(discovered.Change);
             }
 
             Policies.OnEvent(raftEvent);

@@ -72,7 +72,7 @@ internal sealed class ReplicaInbox(INodeThreads threads, StoreHealth health, Clu
         _raftInputs.Add(new RaftInput(peer, Message: null, isConnected, format, url));
 
     /// <summary>Delivers the messages and the changes of connections, in the order of their arrival.</summary>
-    public void DeliverMessages(RaftNode raft, StateComparison comparison)
+    public void DeliverMessages(RaftNode raft, StateComparison comparison, FitnessExchange fitness)
     {
         foreach (var (peer, message, isConnected, format, url) in _raftInputs)
         {
@@ -83,6 +83,10 @@ internal sealed class ReplicaInbox(INodeThreads threads, StoreHealth health, Clu
             else if (message is ScrubMessage scrub)
             {
                 comparison.Receive(peer, scrub);
+            }
+            else if (message is FitnessReport report)
+            {
+                fitness.Receive(peer, report);
             }
             else
             {

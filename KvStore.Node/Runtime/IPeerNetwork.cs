@@ -16,6 +16,9 @@ internal interface IPeerNetwork
     /// <summary>Buffers a message for a peer. The message can be dropped, because Raft retransmits.</summary>
     void Send(string to, Message message);
 
+    /// <summary>Transmits a message after those that are buffered, without waiting for the loop. Thread-safe.</summary>
+    void SendNow(string to, Message message);
+
     /// <summary>Transmits the buffered messages, in one write per peer. Called before and after each fsync.</summary>
     void SendBuffered();
 

@@ -1,4 +1,5 @@
 using System.Diagnostics.Metrics;
+using System.Text.Json;
 
 namespace KvStore.Node.Telemetry;
 
@@ -14,6 +15,7 @@ internal sealed class NodeMetrics
     private readonly Histogram<double> _duration;
     private readonly Histogram<double> _overhead;
     private readonly Histogram<double> _fsyncDuration;
+    private readonly long[] _elections = new long[Enum.GetValues<LeaderChangeReason>().Length];
     private long _unknownOutcomes;
 
     public NodeMetrics(IMeterFactory factory)
@@ -32,10 +34,27 @@ internal sealed class NodeMetrics
             () => Interlocked.Read(ref _unknownOutcomes),
             unit: "{write}",
             description: "Number of writes that were logged but not confirmed, so they may or may not take effect.");
+
+        // Every reason has a series from the start, so that a rate does not miss the first change.
+        Meter.CreateObservableCounter(
+            "kvstore.leader.changes",
+            () => Enum.GetValues<LeaderChangeReason>().Select(reason => new Measurement<long>(
+                Interlocked.Read(ref _elections[(int)reason]),
+                new KeyValuePair<string, object?>("kvstore.reason", GetName(reason)))),
+            unit: "{change}",
+            description: "Number of times that this node has become the leader, by kvstore.reason.");
     }
 
     /// <summary>The meter on which the parts of the node create the instruments that observe them.</summary>
     public Meter Meter { get; }
+
+    /// <summary>Returns the name that the HTTP API and the metrics use for a reason.</summary>
+    public static string GetName(LeaderChangeReason reason) =>
+        JsonNamingPolicy.SnakeCaseLower.ConvertName(OrUnknown(reason).ToString());
+
+    /// <summary>Records that this node has become the leader.</summary>
+    public void RecordElection(LeaderChangeReason reason) =>
+        Interlocked.Increment(ref _elections[(int)OrUnknown(reason)]);
 
     /// <summary>Records a completed write. Call it within the request, whose trace becomes the exemplar.</summary>
     /// <param name="lag">The simulated lag that a successful write had to wait for.</param>
@@ -54,6 +73,10 @@ internal sealed class NodeMetrics
 
     /// <summary>Records one fsync of the log. It does not allocate, so the replication loop can call it.</summary>
     public void RecordFsync(TimeSpan duration) => _fsyncDuration.Record(duration.TotalSeconds);
+
+    // A later release may give further reasons.
+    private static LeaderChangeReason OrUnknown(LeaderChangeReason reason) =>
+        Enum.IsDefined(reason) ? reason : LeaderChangeReason.Unknown;
 
     private Histogram<double> CreateHistogram(string name, string description) =>
         Meter.CreateHistogram(name, unit: "s", description, advice: DurationBuckets);

@@ -61,8 +61,8 @@ public sealed class StatusCommandTests
 
         Assert.Equal(
             [
-                "healthy", "leader", "preferred_leader", "term", "write_quorum", "simulated_lag", "cluster_id",
-                "backup", "nodes", "non_members", "shard", "shards",
+                "healthy", "leader", "leader_change", "preferred_leader", "term", "write_quorum", "simulated_lag",
+                "cluster_id", "backup", "nodes", "non_members", "shard", "shards",
             ],
             status.EnumerateObject().Select(property => property.Name));
         Assert.Equal(

@@ -27,6 +27,11 @@ public sealed class TransferLeaderCommandTests : IAsyncLifetime
         Assert.Equal("follower2", replication.GetString("preferred_leader"));
         (await (await _cluster.WaitForLeaderAsync()).Client.PutKeyAsync("k", "v")).AssertOk();
 
+        var status = await KvStoreCli.RunAsync("status", "--node", Address);
+        const string Reason = "follower2 was elected because follower2 is the preferred leader.";
+        Assert.Contains(Reason, status.Output, StringComparison.Ordinal);
+        Assert.Equal("preferred", replication.GetProperty("leader_change").GetString("reason"));
+
         var repeated = (await TransferAsync("follower2")).AssertSuccess();
         Assert.StartsWith("follower2 is already the leader", repeated.Output, StringComparison.Ordinal);
     }

@@ -3,6 +3,7 @@ using System.Text.Json;
 using Google.Protobuf;
 using KvStore.Node.Integrity;
 using KvStore.Node.Peers;
+using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Storage;
 
@@ -45,7 +46,8 @@ internal sealed class PeerMessageTarget : FuzzTarget
             new AppendResponse(8, 5, [7, 8]),
             new InstallSnapshot(9, 0, [new TermStart(3, 7)], config) { Payload = new SnapshotChunk { Index = 9 } },
             new HashRequest(1, 9, [1, 2], 100),
-            new TimeoutNow(),
+            new TimeoutNow { Change = LeaderChange.Unknown },
+            new FitnessReport(SyncMs: 0.5, QuorumSyncMs: 2, ReachedCount: 3, IsVoter: true) { DiskWaitMs = 250 },
             publication,
             new PublicationFragment(batch.Length, AcknowledgedBytes: 0, batch),
             new PublicationFragment(2 * batch.Length, AcknowledgedBytes: 0, batch),

@@ -21,7 +21,7 @@ public sealed class RaftEventLogTests
         var (eventId, fields) = Assert.Single(logger.Messages);
         Assert.Equal(eventName, eventId.Name);
         Assert.InRange(eventId.Id, 1000, 1199);
-        Assert.All(values, value => Assert.Contains(value, fields));
+        Assert.All(values, value => Assert.Contains((value as LeaderChange)?.Description ?? value, fields));
     }
 
     [Fact]
@@ -55,6 +55,11 @@ public sealed class RaftEventLogTests
     private static object CreateSampleValue(ParameterInfo parameter)
     {
         var number = 100 + parameter.Position;
+        if (parameter.ParameterType == typeof(LeaderChange))
+        {
+            return new LeaderChange(LeaderChangeReason.SlowDisk, $"{number}");
+        }
+
         if (parameter.ParameterType.IsEnum)
         {
             return Enum.ToObject(parameter.ParameterType, number);

@@ -3,6 +3,7 @@ using System.Buffers.Binary;
 using System.Text.Json;
 using Google.Protobuf;
 using KvStore.Node.Peers;
+using KvStore.Node.Replication;
 using KvStore.Storage;
 
 namespace KvStore.Tests.Raft;
@@ -65,6 +66,14 @@ public sealed class SerializationTests
             new VoteResponse(IsGranted: true, IsLearner: true) { LeaseRemainingMs = 11, LeaseHolderId = "a" },
             JsonFrame(3, """ "IsGranted":true,"IsLearner":true,"LeaseRemainingMs":11,"LeaseHolderId":"a", """)),
         ["TimeoutNow"] = (new TimeoutNow(), JsonFrame(4, "")),
+        ["TimeoutNow with a reason"] = (
+            new TimeoutNow { Change = new(LeaderChangeReason.SlowDisk, "d") },
+            JsonFrame(4, """ "Change":{"Reason":7,"Description":"d"}, """)),
+        ["FitnessReport"] = (
+            new FitnessReport(SyncMs: 0.5, QuorumSyncMs: 2, ReachedCount: 3, IsVoter: true) { DiskWaitMs = 250 },
+            JsonFrame(21, """
+                "SyncMs":0.5,"QuorumSyncMs":2,"ReachedCount":3,"IsVoter":true,"DiskWaitMs":250,
+                """)),
         ["Probe"] = (
             new Probe(Terms, LastIndex: 10, Number: 3, HasMajority: true, Config),
             JsonFrame(5, $"""

@@ -130,8 +130,8 @@ internal static class Simulation
         world.Network.MaxDelayMs = 1;
         Heal(world);
 
-        // After many failbacks, Rule 13 delays the next one by up to 10 minutes unless the operator asks for it.
-        world.Machines.ForEach(machine => machine.Post(replica => replica.Policies.Leadership.ResetFailbackBackoff()));
+        // After many failures, Rule 13 delays a failback by up to 10 minutes unless the operator asks for it.
+        world.Machines.ForEach(machine => machine.Post(replica => replica.RaftNode.ResetCooldowns()));
         AssertConvergence(world);
     }
 

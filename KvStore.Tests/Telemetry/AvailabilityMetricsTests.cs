@@ -18,6 +18,8 @@ public sealed class AvailabilityMetricsTests
         await cluster.PostAdminAsync("/admin/handover/follower1");
 
         await second.WaitForMetricAsync("kvstore_follower_healthy", "leader", 1);
+        await second.WaitForMetricAsync("kvstore_leader_changes_total", "preferred", 1);
+        await second.WaitForMetricAsync("kvstore_leader_changes_total", "stopping", 0);
         await first.WaitForMetricAsync("kvstore_follower_healthy", labelValue: null, expected: null);
         await first.WaitForMetricAsync("kvstore_replication_lag_time_seconds", labelValue: null, expected: null);
 

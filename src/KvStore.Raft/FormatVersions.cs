@@ -25,6 +25,9 @@ public static class FormatVersions
     /// <summary>The first format in which a slot map has generations and incarnations.</summary>
     public const int ShardIdentity = 7;
 
+    /// <summary>The first format whose nodes read each other's reports of their fitness to lead.</summary>
+    public const int FitnessReports = 8;
+
     /// <summary>The latest format that this release can read.</summary>
-    public const int Latest = 7;
+    public const int Latest = 8;
 }

@@ -43,7 +43,7 @@ internal sealed class MessageDispatcher(
     {
         if (message.Term > state.Term)
         {
-            election.BecomeFollower(message.Term);
+            election.BecomeFollower(message.Term, peer.Id);
         }
         else if (message.Term < state.Term)
         {
@@ -65,7 +65,7 @@ internal sealed class MessageDispatcher(
                     && grant.DamagedStoreId == state.StoreId;
                 break;
             case NotMember notice when IsCurrentLeader(peer) || !state.HasActiveLeader:
-                OnNotMember(notice);
+                OnNotMember(peer, notice);
                 break;
             case PreVote request:
                 preVoting.HandlePreVote(peer, request);
@@ -83,11 +83,11 @@ internal sealed class MessageDispatcher(
                 }
 
                 break;
-            case TimeoutNow when IsCurrentLeader(peer) && state.CanCampaign && state.Clock.IsSynchronizedInTerm:
-                election.Campaign(followsPreVote: false);
+            case TimeoutNow request when IsCurrentLeader(peer) && state.CanCampaign && state.Clock.IsSynchronizedInTerm:
+                election.Campaign(request.Change ?? LeaderChange.Unknown);
                 break;
             case Probe probe:
-                Follow(peer).HandleProbe(probe);
+                Follow(peer, probe.Change).HandleProbe(probe);
                 break;
             case AppendEntries entries:
                 Follow(peer).HandleAppendEntries(entries);
@@ -120,7 +120,7 @@ internal sealed class MessageDispatcher(
     private bool IsCurrentLeader(Peer peer) => state.Follower?.Leader == peer;
 
     // A leader that was cut off while it was removed learns of its successor's term only here.
-    private void OnNotMember(NotMember notice)
+    private void OnNotMember(Peer peer, NotMember notice)
     {
         if (state.Leader is not null && notice.Term <= state.Term)
         {
@@ -129,7 +129,7 @@ internal sealed class MessageDispatcher(
 
         if (state.Leader is not null)
         {
-            election.BecomeFollower(notice.Term);
+            election.BecomeFollower(notice.Term, peer.Id);
         }
 
         state.Roster.OnNotMember(notice.Position);
@@ -137,7 +137,7 @@ internal sealed class MessageDispatcher(
     }
 
     // Returns the follower state, creating it on the first message from the current term's leader.
-    private FollowerState Follow(Peer leader)
+    private FollowerState Follow(Peer leader, LeaderChange? change = null)
     {
         var knownLeaderId = state.Follower?.Leader.Id ?? state.Options.NodeId;
         Invariant.Check(
@@ -146,7 +146,8 @@ internal sealed class MessageDispatcher(
         if (state.Follower is null)
         {
             state.Follower = new FollowerState(state, leader, timer, preVoting, snapshots);
-            state.Output.Emit(new RaftEvent.LeaderDiscovered(leader.Id, state.Term));
+            state.Cooldowns.OnLeaderKnown();
+            state.Output.Emit(new RaftEvent.LeaderDiscovered(leader.Id, state.Term, change ?? LeaderChange.Unknown));
         }
 
         return state.Follower;

@@ -84,7 +84,11 @@ public sealed record VoteResponse(bool IsGranted, bool IsLearner) : Message
 /// Tells the target of a leadership transfer to campaign immediately, without a pre-vote. A target that has not
 /// received the cluster time in this term ignores it.
 /// </summary>
-public sealed record TimeoutNow : Message;
+public sealed record TimeoutNow : Message
+{
+    /// <summary>Why the leader transfers leadership; null from a release before format 8.</summary>
+    public LeaderChange? Change { get; init; }
+}
 
 /// <summary>The leader's request that a follower find and report the match index of their logs (Rule 8).</summary>
 /// <param name="Terms">The term starts of the leader's log, from the follower's commit index on.</param>
@@ -95,7 +99,11 @@ public sealed record TimeoutNow : Message;
 /// The latest committed configuration, from which a node with an empty log learns whether it is a voter.
 /// </param>
 public sealed record Probe(
-    IReadOnlyList<TermStart> Terms, long LastIndex, long Number, bool HasMajority, ClusterConfig? Config) : Message;
+    IReadOnlyList<TermStart> Terms, long LastIndex, long Number, bool HasMajority, ClusterConfig? Config) : Message
+{
+    /// <summary>Why the sender has become the leader; null from a release before format 8.</summary>
+    public LeaderChange? Change { get; init; }
+}
 
 /// <summary>A message that carries consecutive log entries in its <see cref="Message.Payload"/>.</summary>
 /// <param name="FirstIndex">The index of the first entry.</param>

@@ -6,17 +6,14 @@ public abstract record RaftEvent
     /// <summary>This node has become a candidate.</summary>
     public sealed record CampaignStarted(long Term) : RaftEvent;
 
-    /// <summary>This node has no active leader, and a candidate has asked for its vote.</summary>
-    public sealed record VoteRequested(string CandidateId, long Term) : RaftEvent;
-
     /// <summary>This node has won an election.</summary>
-    public sealed record BecameLeader(long Term) : RaftEvent;
+    public sealed record BecameLeader(long Term, LeaderChange Change) : RaftEvent;
 
     /// <summary>This node is no longer the leader, because it has seen a higher term.</summary>
     public sealed record SteppedDown(long NewTerm) : RaftEvent;
 
     /// <summary>This node has received the first message from the leader of a term.</summary>
-    public sealed record LeaderDiscovered(string LeaderId, long Term) : RaftEvent;
+    public sealed record LeaderDiscovered(string LeaderId, long Term, LeaderChange Change) : RaftEvent;
 
     /// <summary>This node has created a cluster (Rule 11).</summary>
     /// <param name="Index">The index of the snapshot that the cluster starts from; 0 for an empty store.</param>
@@ -62,10 +59,10 @@ public abstract record RaftEvent
     public sealed record ClusterTimeInitialized(DateTimeOffset Time) : RaftEvent;
 
     /// <summary>The leader has started to transfer leadership (Rule 13).</summary>
-    public sealed record LeadershipTransferStarted(string PeerId, long Term) : RaftEvent;
+    public sealed record LeadershipTransferStarted(string PeerId, long Term, LeaderChange Change) : RaftEvent;
 
     /// <summary>A leadership transfer has timed out, and this node remains the leader.</summary>
-    public sealed record LeadershipTransferFailed(string PeerId, long Term) : RaftEvent;
+    public sealed record LeadershipTransferFailed(string PeerId, long Term, LeaderChange Change) : RaftEvent;
 
     /// <summary>This node's store has lost acknowledged entries, so the node rejoins as a learner (Rule 11).</summary>
     public sealed record StaleStoreDetected : RaftEvent;

@@ -46,9 +46,8 @@ public sealed class RaftNode
         _membership = new Membership(_state);
         _snapshots = new SnapshotTransfer(_state);
         _timer = new ElectionTimer(_state);
-        var crashLoops = new CrashLoopDetector();
-        _election = new Election(_state, _timer, crashLoops, _membership, _snapshots);
-        _preVoting = new PreVoting(_state, _timer, _election, crashLoops, _membership, _snapshots);
+        _election = new Election(_state, _timer, _membership, _snapshots);
+        _preVoting = new PreVoting(_state, _timer, _election, _membership, _snapshots);
         _logFetch = new LogFetch(_state, _timer, _election, _snapshots);
         _dispatcher = new MessageDispatcher(_state, _membership, _timer, _preVoting, _election, _snapshots, _logFetch);
         Status = new RaftStatus(_state);
@@ -202,9 +201,48 @@ public sealed class RaftNode
     /// driver decides when and to whom, and proposes nothing meanwhile. An event reports the outcome.
     /// </summary>
     /// <param name="targetId">One of the followers.</param>
-    /// <param name="catchUpTimeout">How long the target may take to get the whole log.</param>
-    public void TransferLeadership(string targetId, TimeSpan catchUpTimeout) =>
-        _state.Leader?.Transfer.Start(_state.Leader.FindFollower(targetId)!, catchUpTimeout);
+    /// <param name="change">The reason, which every node will report for the target's term.</param>
+    /// <param name="syncTime">How long an fsync takes on this node. A slow disk gets the transfer more time.</param>
+    /// <param name="targetSyncTime">How long an fsync takes on the target.</param>
+    public void TransferLeadership(
+        string targetId, LeaderChange change, TimeSpan syncTime = default, TimeSpan targetSyncTime = default) =>
+        _state.Leader?.Transfer.Start(_state.Leader.FindFollower(targetId)!, change, syncTime, targetSyncTime);
+
+    /// <summary>
+    /// Counts a peer as active although it sends no messages, because it is known to be waiting for its disk. If it is
+    /// this node's leader, the election timeout starts over, unless this node has given up on it.
+    /// </summary>
+    public void KeepAlive(Peer peer)
+    {
+        CheckAcceptsInput();
+        peer.LastContactAt = _state.Now;
+        if (_state.Follower?.Leader == peer && _state.HasActiveLeader)
+        {
+            _timer.OnLeaderContact(hasMajority: true);
+        }
+    }
+
+    /// <summary>
+    /// Makes a follower treat its leader as absent until the next heartbeat, without waiting for the election timeout.
+    /// The leader is replaced only if a majority does so. Does nothing unless this node follows an active leader.
+    /// </summary>
+    public void GiveUpOnLeader(LeaderChange reason)
+    {
+        CheckAcceptsInput();
+        if (_state is { Follower: not null, HasActiveLeader: true })
+        {
+            _timer.GiveUpOnLeader(reason);
+        }
+    }
+
+    /// <summary>Forgets the peers' failures to lead, at the operator's request (Rule 13).</summary>
+    public void ResetCooldowns()
+    {
+        foreach (var peer in _state.Roster.All)
+        {
+            peer.CooldownEndsAt = TimeSpan.MinValue;
+        }
+    }
 
     /// <summary>
     /// Makes the followers treat this leader as absent for one election timeout (Rule 4). It leads on if they cannot
@@ -292,12 +330,13 @@ public sealed class RaftNode
     }
 
     /// <summary>Ends a step by reporting that the last <see cref="Raft.Ready"/> is processed and persisted.</summary>
-    /// <param name="syncTime">The duration of the fsync, which does not count against a leadership transfer.</param>
+    /// <param name="syncTime">The duration of the fsync, which does not count against a transfer or a campaign.</param>
     public void Advance(TimeSpan syncTime)
     {
         Invariant.Check(_isAwaitingAdvance, $"Durability: {nameof(Advance)} does not follow a {nameof(Ready)}.");
         _isAwaitingAdvance = false;
         _state.Leader?.Transfer.OnSynced(syncTime);
+        _election.OnSynced(syncTime);
         _state.CompleteStep();
         _state.Leader?.MaybeCommit(); // Rule 6: the leader's own copy counts only now that it is persisted.
     }

@@ -28,6 +28,8 @@ internal sealed class RaftState(
 
     public Roster Roster => field ??= new(this, _initialRemovedAt);
 
+    public Cooldowns Cooldowns => field ??= new(this);
+
     public StepOutput Output => field ??= new(this);
 
     public long Term { get; private set; } = hardState.Term;

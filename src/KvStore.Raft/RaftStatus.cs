@@ -203,6 +203,14 @@ public sealed class RaftStatus
     /// <summary>Whether a follower has every entry that this leader had at its previous heartbeat.</summary>
     public bool IsKeepingUp(Progress follower) => _state.Leader?.IsKeepingUp(follower) ?? false;
 
+    /// <summary>Counts a peer's recent failures to take or to hold leadership (Rule 13).</summary>
+    public int CountFailures(Peer peer) => _state.Cooldowns.CountFailures(peer);
+
+    /// <summary>Whether a peer should not lead yet, because it has failed repeatedly (Rule 13).</summary>
+    /// <param name="peer">Another node.</param>
+    /// <param name="limit">The time after its last failure at which even a longer cooldown counts as over.</param>
+    public bool IsCoolingDown(Peer peer, TimeSpan limit) => _state.Cooldowns.IsCoolingDown(peer, limit);
+
     /// <summary>Returns a member or a connected node; null for any other ID.</summary>
     public Peer? FindPeer(string id) => _state.Roster.Find(id);
 

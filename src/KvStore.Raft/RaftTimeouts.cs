@@ -8,15 +8,44 @@ namespace KvStore.Raft;
 /// </remarks>
 /// <param name="Election">
 /// How long a connected leader may be silent. A higher value prolongs the pause when the leader freezes or its machine
-/// fails; a lower value replaces a leader that is only slow, for example in an fsync.
+/// fails; a lower value replaces a leader that is only slow, for example for lack of CPU time.
 /// </param>
 public sealed record RaftTimeouts(TimeSpan Election)
 {
     /// <summary>The shortest election timeout. No failover can be faster than the previous leader's lease.</summary>
     public static readonly TimeSpan Min = TimeSpan.FromSeconds(1.5);
 
-    /// <summary>The default, which tolerates the slow disk of a busy laptop.</summary>
+    /// <summary>How often a node reports its fitness, and the period over which it averages its fsyncs.</summary>
+    /// <remarks>It is the same on all nodes, because each expects the others' reports.</remarks>
+    public static readonly TimeSpan FitnessInterval = TimeSpan.FromSeconds(1);
+
+    /// <summary>The default, which tolerates a busy laptop.</summary>
     public static readonly RaftTimeouts Default = new(TimeSpan.FromSeconds(6));
+
+    /// <summary>
+    /// How long a leader may be clearly less fit than another node before it is replaced (Rule 13), and the unit of
+    /// that rule's other times. It is at least 2 s, because a healthy disk stalls for a second now and then, and at
+    /// most 5 s, because an operator who transfers leadership waits for it.
+    /// </summary>
+    public TimeSpan Yield { get; } = Math.Clamp(Election / 3 / FitnessInterval, 2, 5) * FitnessInterval;
+
+    /// <summary>
+    /// How long a leader may be behind in applying entries without a break. It exceeds the time for a batch of a bulk
+    /// load, which would slow down any other leader as much. No impaired leader waits longer for a cooldown.
+    /// </summary>
+    public TimeSpan Backlog => 5 * Yield;
+
+    /// <summary>
+    /// How long a node that has yielded for its poor quorum reports that it has none. Only a leader sends entries, so
+    /// a follower cannot tell whether its links still lose them.
+    /// </summary>
+    public TimeSpan PoorQuorum => 15 * Yield;
+
+    /// <summary>The longest cooldown, and the time after its end in which a further failure doubles it.</summary>
+    internal TimeSpan MaxCooldown => 300 * Yield;
+
+    /// <summary>How often a node that waits for its disk says so, in place of its heartbeats and responses.</summary>
+    public TimeSpan DiskWaitInterval => TimeSpans.Min(Heartbeat, TimeSpan.FromMilliseconds(250));
 
     /// <summary>The time between two heartbeats, and between two rounds of pre-votes.</summary>
     internal TimeSpan Heartbeat { get; } = TimeSpans.Min(Election / 6, TimeSpan.FromSeconds(1));

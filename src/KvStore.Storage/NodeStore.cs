@@ -51,6 +51,9 @@ public sealed class NodeStore : IDisposable
     /// <inheritdoc cref="IStorageEngine.OnCorruption"/>
     public Action<CorruptionException>? OnCorruption { set => _engine.OnCorruption = value; }
 
+    /// <summary>Identifies the write to the disk that is in progress; 0 if there is none. Thread-safe.</summary>
+    public long PendingWriteNumber => _engine.PendingCommitNumber;
+
     /// <inheritdoc cref="IStorageEngine.Closed"/>
     internal Task Closed => _engine.Closed;
 
@@ -177,9 +180,12 @@ public sealed class NodeStore : IDisposable
     {
         if (Log.DurableAppliedIndex < State.AppliedIndex)
         {
-            Log.SaveHardState(Log.HardState);
+            RequestSync();
         }
     }
+
+    /// <summary>Makes the next <see cref="Commit"/> write and sync, even if nothing changes.</summary>
+    public void RequestSync() => Log.SaveHardState(Log.HardState);
 
     /// <summary>Makes all appends, truncations and snapshots since the last call durable, with one fsync.</summary>
     /// <param name="hardState">The new hard state, or null if it is unchanged.</param>

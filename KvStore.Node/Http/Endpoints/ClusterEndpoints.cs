@@ -159,6 +159,9 @@ internal static class ClusterEndpoints
             DescribeBackups(backups.Agent),
             status.DescribeMembers())
         {
+            LeaderChange = status.LeaderChange is { } change
+                ? new LeaderChangeInfo(NodeMetrics.GetName(change.Reason), change.Description)
+                : null,
             SimulatedLag = status.SimulatedLag,
             WriteQuorumIsDefault = status.Settings?.IsWriteQuorumDefault,
         });

@@ -41,7 +41,7 @@ internal sealed class ClusterAdmin(ReplicationLoop loop, NodeStatus status, Comm
             return error;
         }
 
-        loop.Post(static replica => replica.Policies.Leadership.ResetFailbackBackoff());
+        loop.Post(static replica => replica.RaftNode.ResetCooldowns());
         var leaderId = await loop.ReadWhenAsync(
             raft => raft.ActiveLeaderId == to, timeout, replica => replica.Raft.ActiveLeaderId);
         if (leaderId == to)
@@ -50,7 +50,8 @@ internal sealed class ClusterAdmin(ReplicationLoop loop, NodeStatus status, Comm
         }
 
         return $"{to} is now the preferred leader, but could not take over yet. "
-            + "It will once it has caught up and can reach a majority.";
+            + "It will once it has caught up, and its disk, its free space and its links have been about as good as "
+            + "the other nodes' for a while. See \"Who leads\" in docs/replication.md.";
     }
 
     /// <summary>Prepares a shutdown. A leader transfers leadership to a follower and waits for the transfer.</summary>

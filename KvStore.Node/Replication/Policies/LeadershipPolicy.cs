@@ -1,36 +1,15 @@
+using KvStore.Node.Configuration;
+
 namespace KvStore.Node.Replication;
 
-/// <summary>
-/// Decides when the leader transfers leadership, and to whom (Rule 13): to the preferred leader when that node is
-/// ready, and to the most suitable follower when this node is shutting down, its disk is slow or full, its store is
-/// damaged, it cannot serve its clients or commit or apply their writes in time, or it is being removed.
-/// </summary>
+/// <summary>Applies the <see cref="LeadershipRule"/> on the leader, and starts the transfers.</summary>
 internal sealed class LeadershipPolicy(
-    string nodeId, RaftNode raftNode, DiskQuota quota, SlowDiskDetector disk, LateCommitDetector commits)
+    ReplicaOptions options, RaftNode raftNode, DiskQuota quota, SyncMonitor disk, FitnessExchange exchange)
 {
-    private const int MaxShutdownAttempts = 3;
-
-    // Writes wait while the target catches up.
-    private static readonly TimeSpan CatchUpTimeout = TimeSpan.FromSeconds(1);
-
-    // With a slow disk the target can be far behind, because no entries are sent during an fsync.
-    private static readonly TimeSpan SlowDiskCatchUpTimeout = TimeSpan.FromSeconds(5);
-
-    // Longer than a batch takes in a bulk load, which would slow down any other leader as much.
-    private static readonly TimeSpan MaxApplyStall = TimeSpan.FromSeconds(10);
-
     private readonly RaftStatus _raft = raftNode.Status;
-    private readonly FailbackBackoff _backoff = new();
-
-    // Those since another node last led, the most recent one last. They outlast a term, because a target that reaches
-    // too few voters deposes this node, which can then be elected again.
-    private readonly List<string> _triedTargets = [];
-
-    private (Progress Follower, TimeSpan Since)? _readyToLead; // The preferred leader, while it could take over.
-    private List<string>? _failedShutdownTargets; // Null unless this leader is shutting down.
-    private (TimeSpan At, long LastIndex)? _lateCommits; // Null unless this leader has just found its commits late.
-    private TimeSpan? _applyBehindSince;
-    private bool _isRetryDue;
+    private Dictionary<string, TimeSpan> _fitterSince = [];
+    private HashSet<string>? _triedBeforeShutdown; // Null unless this leader resigns.
+    private TimeSpan _keptUpApplyingAt;
 
     /// <summary>Whether a thread that serves clients makes no progress. Any thread may set it.</summary>
     public bool AreClientsStalled
@@ -39,184 +18,130 @@ internal sealed class LeadershipPolicy(
         set => Volatile.Write(ref field, value);
     }
 
-    /// <summary>Whether this node gives up leadership, and asks the leader not to transfer leadership to it.</summary>
-    public bool IsUnfitToLead => disk.IsSlow || AreClientsStalled;
+    /// <summary>
+    /// Whether this node cannot serve its clients. Until all nodes report their fitness, disks cannot be compared, so
+    /// the limit of the earlier releases applies too.
+    /// </summary>
+    public bool IsUnfitToLead => AreClientsStalled
+        || (_raft.Format < FormatVersions.FitnessReports && disk.SyncMs > RaftTimeouts.Min.TotalMilliseconds);
 
     /// <summary>Starts a transfer before a shutdown. If the target does not take over, others are tried.</summary>
     public void Resign()
     {
-        _failedShutdownTargets = [];
-        TransferToBestFollower(mustKeepUp: false);
+        _triedBeforeShutdown = [];
+        TransferIfDue();
     }
 
-    /// <summary>Resets the failback delay to its minimum, at the operator's request.</summary>
-    public void ResetFailbackBackoff() => _backoff.Reset();
-
-    /// <summary>At each heartbeat, starts a transfer if the preferred leader is ready or this node is unfit.</summary>
+    /// <summary>Compares the leader with its followers: at each heartbeat, or in each step once it resigns.</summary>
     public void TransferIfDue()
     {
-        _applyBehindSince = _raft.IsApplyBehind ? _applyBehindSince ?? _raft.Now : null;
-        if (!_raft.IsHeartbeatDue)
+        if (!_raft.IsApplyBehind)
         {
-            return;
+            _keptUpApplyingAt = _raft.Now;
         }
 
-        MaybeFailBack();
-        InviteElectionIfDue();
-        if (commits.AreCommitsLate())
+        // If more targets fail than the cluster can lose, there is no majority, and the shutdown should go on.
+        var isDue = _triedBeforeShutdown is { } tried ? tried.Count <= _raft.Quorums.Commit : _raft.IsHeartbeatDue;
+        if (isDue && _raft is { Role: Role.Leader, IsTransferringLeadership: false })
         {
-            _lateCommits = (_raft.Now, _raft.LastIndex);
-            TransferToBestFollower(mustKeepUp: false);
-        }
-        else if (IsUnfitToLead)
-        {
-            TransferToBestFollower(mustKeepUp: false);
-        }
-        else if (_raft.IsDamaged
-            || _raft.IsLeaving
-            || (quota.ShouldTransferLeadership && FindBestFollower() is { } next && RelievesFullLeader(next)))
-        {
-            // A follower that needs a snapshot cannot catch up with this node, and each attempt would hold up writes.
-            TransferToBestFollower(mustKeepUp: true);
-        }
-        else if (_raft.Now - _applyBehindSince >= MaxApplyStall
-            && FindBestFollower() is { } best
-            && CanTakeOverWrites(best))
-        {
-            TransferTo(best);
+            TransferToFitterFollower();
         }
     }
 
-    /// <summary>Tries the next follower if a transfer before a shutdown has failed in the last step.</summary>
-    public void RetryIfDue()
-    {
-        if (_isRetryDue)
-        {
-            _isRetryDue = false;
-            TransferToBestFollower(mustKeepUp: false);
-        }
-    }
-
-    /// <summary>Follows the elections and transfers, on every node, for the failback delay and next target.</summary>
+    /// <summary>Follows the elections, and this node's transfers.</summary>
     public void OnEvent(RaftEvent raftEvent)
     {
         switch (raftEvent)
         {
-            case RaftEvent.VoteRequested requested:
-                OnLeadershipClaimed(requested.CandidateId); // A failback interrupts writes even if its election fails.
-                break;
             case RaftEvent.BecameLeader:
-                _failedShutdownTargets = null;
-                _lateCommits = null;
-                commits.Reset();
-                OnLeadershipClaimed(nodeId);
-                _backoff.OnLeaderElected();
+                _triedBeforeShutdown = null;
+                _fitterSince.Clear();
                 break;
-            case RaftEvent.LeaderDiscovered discovered:
-                _triedTargets.Clear();
-                OnLeadershipClaimed(discovered.LeaderId);
-                _backoff.OnLeaderElected();
+            case RaftEvent.LeaderDiscovered:
+                disk.RequestSampleAfter(_raft.Now); // After a restart, this node may have nothing to write.
                 break;
-            case RaftEvent.LeadershipTransferStarted started:
-                _triedTargets.Remove(started.PeerId);
-                _triedTargets.Add(started.PeerId);
+            case RaftEvent.LeadershipTransferStarted { Change.Reason: LeaderChangeReason.PoorQuorum }:
+                exchange.DistrustsQuorumUntil = _raft.Now + options.Timeouts.PoorQuorum;
                 break;
-            case RaftEvent.LeadershipTransferFailed failed:
-                if (failed.PeerId == _raft.LatestSettings?.PreferredLeader)
-                {
-                    _backoff.RecordAttempt(failed.PeerId, _raft.Now);
-                }
-
-                _readyToLead = _readyToLead?.Follower.Peer.Id == failed.PeerId ? null : _readyToLead;
-                _failedShutdownTargets?.Add(failed.PeerId);
-                _isRetryDue = _failedShutdownTargets is { Count: < MaxShutdownAttempts };
+            case RaftEvent.LeadershipTransferFailed { Change.Reason: LeaderChangeReason.PoorQuorum }:
+                raftNode.InviteElection(); // The links that make the quorum poor also keep a target from catching up.
                 break;
         }
     }
 
-    private void OnLeadershipClaimed(string claimantId)
+    private void TransferToFitterFollower()
     {
-        if (claimantId == _raft.LatestSettings?.PreferredLeader)
+        var leader = exchange.MeasureOwnFitness() with { Impairment = GetOwnImpairment() };
+        var followers = _raft.Followers.Where(IsEligible).Select(follower => GetFitness(follower, leader)).ToList();
+        var previous = _fitterSince;
+        _fitterSince = [];
+        Dictionary<Fitness, LeaderChange> due = [];
+        foreach (var follower in followers)
         {
-            _backoff.RecordCampaign(claimantId, _raft.Now);
+            if (LeadershipRule.Compare(leader, follower, followers) is not { } change)
+            {
+                continue;
+            }
+
+            if (change.Reason == LeaderChangeReason.SlowDisk)
+            {
+                disk.RequestSampleAfter(_raft.Now - RaftTimeouts.FitnessInterval); // It may have recovered.
+            }
+
+            var since = previous.GetValueOrDefault(follower.NodeId, _raft.Now);
+            _fitterSince[follower.NodeId] = since;
+            var (delay, maxCooldown) = LeadershipRule.GetTimes(change.Reason, options.Timeouts, options.WriteTimeout);
+            if (_raft.Now - since >= delay && !_raft.IsCoolingDown(_raft.FindPeer(follower.NodeId)!, maxCooldown))
+            {
+                due[follower] = change;
+            }
+        }
+
+        // Without a majority the target would only depose this node, and lose its election.
+        if (_raft.HasActiveLeader && LeadershipRule.ChooseSuccessor(due.Keys) is { } successor)
+        {
+            _triedBeforeShutdown?.Add(successor.NodeId);
+            raftNode.TransferLeadership(
+                successor.NodeId,
+                due[successor],
+                TimeSpan.FromMilliseconds(leader.SyncMs),
+                TimeSpan.FromMilliseconds(successor.SyncMs));
         }
     }
 
-    // What makes commits late can also keep the target of the transfer from catching up.
-    private void InviteElectionIfDue()
-    {
-        if (_lateCommits is not var (foundAt, lastIndex) || _raft.Now - foundAt < CatchUpTimeout)
-        {
-            return;
-        }
-
-        _lateCommits = null;
-        if (_raft.CommitIndex < lastIndex && _raft.Followers.Any(IsEligible))
-        {
-            raftNode.InviteElection();
-        }
-    }
-
-    private void MaybeFailBack()
-    {
-        var preferredId = _raft.Settings?.PreferredLeader;
-        var preferred = _raft.Followers.FirstOrDefault(follower => follower.Peer.Id == preferredId);
-        if (preferred is null || !IsReadyToLead(preferred))
-        {
-            _readyToLead = null;
-            return;
-        }
-
-        var since = _readyToLead?.Follower == preferred ? _readyToLead.Value.Since : _raft.Now;
-        _readyToLead = (preferred, since);
-        if (_raft.Now - since >= _backoff.GetDelay(preferred.Peer.Id))
-        {
-            TransferTo(preferred);
-        }
-    }
-
-    private bool IsReadyToLead(Progress preferred) => IsEligible(preferred)
-        && !(QuorumHeadroom.IsFull(preferred) && quota.Followers.GetQuorumBytes() >= quota.Followers.AmpleBytes)
-        && preferred.LastResponse is { HasActiveMajority: true }
-        && IsUpToDate(preferred);
-
-    private bool CanTakeOverWrites(Progress follower) => IsUpToDate(follower) && !QuorumHeadroom.IsFull(follower);
-
-    private bool RelievesFullLeader(Progress follower) =>
-        CanTakeOverWrites(follower) || quota.Followers.HasAmpleHeadroom(follower);
-
-    private bool IsUpToDate(Progress follower) =>
-        _raft.IsKeepingUp(follower) && follower.LastResponse is not { IsApplyBehind: true };
-
-    private Progress? FindBestFollower() => _raft.Followers
-        .Where(follower => IsEligible(follower) && _failedShutdownTargets?.Contains(follower.Peer.Id) != true)
-        .MaxBy(follower => (
-            CanTakeOverWrites(follower),
-            _raft.IsKeepingUp(follower),
-            quota.Followers.HasAmpleHeadroom(follower),
-            IsUpToDate(follower),
-            -_triedTargets.IndexOf(follower.Peer.Id),
-            follower.MatchIndex));
-
-    private void TransferToBestFollower(bool mustKeepUp)
-    {
-        if (FindBestFollower() is { } target && (!mustKeepUp || _raft.IsKeepingUp(target)))
-        {
-            TransferTo(target);
-        }
-    }
+    private Impairment GetOwnImpairment() =>
+        _triedBeforeShutdown is not null ? Impairment.Stopping
+        : _raft.IsLeaving ? Impairment.Leaving
+        : _raft.IsDamaged ? Impairment.Damaged
+        : IsUnfitToLead ? Impairment.Stalled
+        : quota.OwnHeadroomBytes == 0 ? Impairment.Full
+        : _raft.Now - _keptUpApplyingAt >= options.Timeouts.Backlog ? Impairment.Backlog
+        : Impairment.None;
 
     private bool IsEligible(Progress follower) =>
-        follower is { IsProbed: true, IsVoter: true, IsPaused: false, IsDamaged: false, Peer.Role.IsInNewConfig: true }
-        && follower.LastResponse is not ({ Health.IsUnfitToLead: true } or { IsStopping: true })
-        && _raft.IsActive(follower.Peer);
+        follower is { IsProbed: true, IsVoter: true, IsPaused: false, Peer.Role.IsInNewConfig: true }
+        && _raft.IsActive(follower.Peer)
+        && _triedBeforeShutdown?.Contains(follower.Peer.Id) != true;
 
-    private void TransferTo(Progress target)
+    private Fitness GetFitness(Progress follower, Fitness leader)
     {
-        // Without a majority the target would only depose this node, and lose its election.
-        if (_raft.HasActiveLeader)
+        // A full leader needs a successor with ample space, or nodes that fill up together would take turns.
+        var hasSpace = leader.Impairment == Impairment.Full
+            ? quota.Followers.CanWriteWithoutLeader && quota.Followers.HasAmpleHeadroom(follower)
+            : !QuorumHeadroom.IsFull(follower);
+        var response = follower.LastResponse!;
+        return exchange.GetFitness(follower.Peer, leader) with
         {
-            raftNode.TransferLeadership(target.Peer.Id, disk.IsSlow ? SlowDiskCatchUpTimeout : CatchUpTimeout);
-        }
+            NodeId = follower.Peer.Id,
+            Impairment = response.IsStopping ? Impairment.Stopping
+                : response.IsDamaged ? Impairment.Damaged
+                : response.Health.IsUnfitToLead ? Impairment.Stalled
+                : !hasSpace ? Impairment.Full
+                : response.IsApplyBehind ? Impairment.Backlog
+                : Impairment.None,
+            IsCaughtUp = _raft.IsKeepingUp(follower),
+            IsPreferred = follower.Peer.Id == _raft.Settings?.PreferredLeader && response.HasActiveMajority,
+            FailureCount = _raft.CountFailures(follower.Peer),
+        };
     }
 }

@@ -1,4 +1,5 @@
 using KvStore.Node.Configuration;
+using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 
@@ -12,18 +13,21 @@ namespace KvStore.Node.Replication;
 internal sealed class ReplicaPolicies
 {
     private readonly RaftNode _raft;
-    private readonly LateCommitDetector _commits;
+    private readonly NodeStore _store;
 
-    public ReplicaPolicies(ReplicaOptions options, NodeStore store, RaftNode raft, Alarms alarms)
+    public ReplicaPolicies(ReplicaOptions options, NodeStore store, RaftNode raft, IPeerNetwork network, Alarms alarms)
     {
         _raft = raft;
+        _store = store;
         Retention = new LogRetention(options.Limits, store, raft);
         Quota = new DiskQuota(options, store, raft.Status, Retention, alarms);
-        _commits = new LateCommitDetector(raft.Status, options.WriteTimeout);
-        Leadership = new LeadershipPolicy(options.NodeId, raft, Quota, Disk, _commits);
+        Fitness = new FitnessExchange(options, raft, Disk, network);
+        Leadership = new LeadershipPolicy(options, raft, Quota, Disk, Fitness);
     }
 
-    public SlowDiskDetector Disk { get; } = new();
+    public SyncMonitor Disk { get; } = new();
+
+    public FitnessExchange Fitness { get; }
 
     public LogRetention Retention { get; }
 
@@ -36,11 +40,9 @@ internal sealed class ReplicaPolicies
     /// <summary>Runs after the inputs, so that the headroom refers to the match index that is reported.</summary>
     public void BeforeReady()
     {
-        _commits.Update();
         Backups.LearnFromPeers(_raft.Status);
-        var isUnfit = Leadership.IsUnfitToLead || _commits.ShouldAvoidLeadership;
         _raft.Health = new NodeHealth(
-            isUnfit,
+            Leadership.IsUnfitToLead,
             Quota.OwnHeadroomBytes,
             Retention.ArchivedIndex,
             Quota.OwnOverdraftBytes,
@@ -48,6 +50,11 @@ internal sealed class ReplicaPolicies
             Backups.ArchivedUntilMs);
         Retention.CompactIfDue();
         Leadership.TransferIfDue();
+        Fitness.SendIfDue();
+        if (Disk.NeedsSample(_raft.Status.Now))
+        {
+            _store.RequestSync();
+        }
     }
 
     /// <summary>Runs for each event of the step's <see cref="Ready"/>.</summary>
@@ -63,10 +70,15 @@ internal sealed class ReplicaPolicies
 
     /// <summary>Runs after <see cref="RaftNode.Advance"/>.</summary>
     /// <param name="syncTime">The duration of the step's fsync; null if there was none.</param>
-    public void AfterAdvance(TimeSpan? syncTime)
+    /// <param name="now">The monotonic time after that fsync.</param>
+    public void AfterAdvance(TimeSpan? syncTime, TimeSpan now)
     {
-        Disk.Record(syncTime, _raft.Status.Now);
+        if (syncTime is { } duration)
+        {
+            Disk.Record(duration, now);
+        }
+
         Retention.OnPersisted();
-        Leadership.RetryIfDue();
+        Leadership.TransferIfDue(); // A leader that resigns tries the next follower as soon as a transfer has failed.
     }
 }

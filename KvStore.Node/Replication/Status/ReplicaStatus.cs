@@ -44,6 +44,9 @@ internal sealed record ReplicaStatus(
     bool HasRejoined,
     bool CanCommit)
 {
+    /// <summary>Why the leader has been elected; null if there is none.</summary>
+    public LeaderChange? LeaderChange { get; init; }
+
     /// <summary>The lag that delays writes; null if it is off or there is no follower.</summary>
     public LagInfo? SimulatedLag =>
         Settings is { MaxDelayMs: > 0 } && FollowerCount > 0 ? new(Settings.MinDelayMs, Settings.MaxDelayMs) : null;

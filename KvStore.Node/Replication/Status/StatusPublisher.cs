@@ -26,6 +26,7 @@ internal sealed class StatusPublisher(
     private volatile string? _joinProblem;
     private TimeSpan _publishedAt;
     private DateTimeOffset? _leaderSince;
+    private LeaderChange? _leaderChange;
     private string? _loggedExclusion;
     private bool _hasWarnedOfSingleNodeSetting;
 
@@ -45,8 +46,9 @@ internal sealed class StatusPublisher(
     public long LeaderKnownAt { get; private set; }
 
     /// <summary>Records that this node has become the leader, or has learned of another one.</summary>
-    public void OnLeaderKnown()
+    public void OnLeaderKnown(LeaderChange change)
     {
+        _leaderChange = change;
         _leaderSince = time.GetUtcNow();
         LeaderKnownAt = time.GetTimestamp();
     }
@@ -127,6 +129,9 @@ internal sealed class StatusPublisher(
             IsChangingMembers: raft.IsChangingMembers,
             FollowerCount: raft.FollowerCount,
             HasRejoined: membership.HasRejoined,
-            CanCommit: raft.CanCommit);
+            CanCommit: raft.CanCommit)
+        {
+            LeaderChange = raft.ActiveLeaderId is null ? null : _leaderChange,
+        };
     }
 }

@@ -119,7 +119,7 @@ internal sealed class ScriptedCluster(Transcript transcript)
                 raft.CompactLog(upTo: raft.Status.ApplicableIndex, retainedBytes: 0);
                 break;
             case ["transfer", var target]:
-                raft.TransferLeadership(target, catchUpTimeout: TimeSpan.FromSeconds(1));
+                raft.TransferLeadership(target, LeaderChange.Unknown);
                 break;
             case ["add" or "remove", var member]:
                 var refusal = command[0] == "add" ? raft.AddMember(member, url: member) : raft.RemoveMember(member);

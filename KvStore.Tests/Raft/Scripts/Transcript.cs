@@ -129,7 +129,7 @@ internal sealed class Transcript
         RaftEvent.LeadershipTransferFailed failed => $"gives up the transfer to {failed.PeerId}",
 
         // The messages already show these.
-        RaftEvent.VoteRequested or RaftEvent.LogFetchStarted or RaftEvent.SnapshotSendStarted => null,
+        RaftEvent.LogFetchStarted or RaftEvent.SnapshotSendStarted => null,
         RaftEvent.ClusterTimeInitialized => null, // No script is about the cluster time.
         _ => raftEvent.ToString(),
     };

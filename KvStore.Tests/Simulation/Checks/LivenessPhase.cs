@@ -104,7 +104,8 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     public void RequireProgress(List<Machine> outside)
     {
         var lastProgressAt = world.Time.Now;
-        var deadline = lastProgressAt + Timeout;
+        var startedAt = lastProgressAt;
+        var deadline = startedAt + Timeout;
         TimeSpan? progressSince = null;
         _gap = new WriteGap(world);
 
@@ -132,7 +133,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             {
                 var leaders = world.Machines.Select(machine => machine.Replica?.Raft.LeaderId ?? "none");
                 var problem = isOverdue
-                    ? $"for {Timeout.TotalSeconds} s writes did not keep succeeding"
+                    ? $"for {(deadline - startedAt).TotalSeconds} s writes did not keep succeeding"
                     : $"no write succeeded for {(world.Time.Now - lastProgressAt).TotalSeconds} s";
                 world.Oracle.Fail($"Availability: {DescribeCore(outside)} are a healthy quorum, but {problem}. "
                     + $"The nodes follow {string.Join(", ", leaders)}.");

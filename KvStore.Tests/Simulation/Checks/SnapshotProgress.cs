@@ -26,9 +26,9 @@ internal sealed class SnapshotProgress(World world)
             _transfers[(sender, peer.Id)] = transfer;
         }
 
-        if (transfer.StartedAt != peer.SnapshotStartedAt)
+        if (transfer.SnapshotId != peer.SnapshotId)
         {
-            transfer.StartedAt = peer.SnapshotStartedAt;
+            transfer.SnapshotId = peer.SnapshotId;
             transfer.AttemptCount++;
             transfer.AdvancedAt = world.Time.Now;
         }
@@ -47,7 +47,7 @@ internal sealed class SnapshotProgress(World world)
     {
         public required (long Term, long? ReceiverLastIndex) Purpose { get; init; }
 
-        public TimeSpan? StartedAt { get; set; }
+        public long? SnapshotId { get; set; }
 
         public int AttemptCount { get; set; }
 

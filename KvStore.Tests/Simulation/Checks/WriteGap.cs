@@ -10,11 +10,15 @@ internal sealed class WriteGap(World world)
     private const int MaxSlowLeaderSyncs = 4;
 
     private static readonly TimeSpan MaxOutage = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan MaxSlowLeaderTime = TimeSpan.FromSeconds(20);
 
-    // How long a leader with a lossy link may lead on before it makes way (Rule 13): two late samples and a transfer,
-    // each of which ends at a heartbeat.
-    private readonly TimeSpan _maxFlappingTime = (2 * world.Options.WriteTimeout) + TimeSpan.FromSeconds(4);
+    // Before format 8, followers cannot tell that their leader's disk hangs, so the leader must find out by itself.
+    private static readonly TimeSpan MaxSlowLeaderTimeBeforeReports = TimeSpan.FromSeconds(20);
+
+    // How long a leader with a lossy link may lead on before it makes way (Rule 13): until its followers' reports have
+    // expired, the delay of a poor quorum, and a failed transfer. Each of the three ends at a heartbeat.
+    private readonly TimeSpan _maxFlappingTime = world.Options.Timeouts.Yield
+        + TimeSpans.Max(world.Options.WriteTimeout, 2 * world.Options.Timeouts.Yield)
+        + TimeSpan.FromSeconds(4);
 
     private readonly long? _firstTerm = world.Leader?.Replica!.Raft.Term;
     private TimeSpan _length;
@@ -52,9 +56,12 @@ internal sealed class WriteGap(World world)
     public void Extend(TimeSpan interval, bool isExcused)
     {
         _length += interval;
+        var maxSlowLeaderTime = world.Leader?.Replica!.Raft.Format < FormatVersions.FitnessReports
+            ? MaxSlowLeaderTimeBeforeReports
+            : MaxSlowLeaderSyncs * world.Options.Timeouts.Yield; // A longer fsync counts as a hang.
         if (world.Leader?.SyncTime is { } syncTime
             && _slowLeaderTime < MaxSlowLeaderSyncs * syncTime
-            && _slowLeaderTime < MaxSlowLeaderTime)
+            && _slowLeaderTime < maxSlowLeaderTime)
         {
             _slowLeaderTime += interval;
         }

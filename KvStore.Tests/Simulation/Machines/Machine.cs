@@ -160,6 +160,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         _syncEndsAt = world.Time.Now;
         Disk.OnBatchDurable = batch =>
         {
+            ReportDiskWait();
             _time.SyncDelay = ElapsedSyncTime;
             world.Oracle.OnBatchDurable(this, batch);
             if (_iterationSyncTime > TimeSpan.Zero && DuringNextSync is { } action)
@@ -438,6 +439,13 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     }
 
     /// <inheritdoc />
+    public void SendNow(string to, Message message)
+    {
+        var wait = TimeSpan.FromMilliseconds(((FitnessReport)message).DiskWaitMs);
+        world.Network.Send(Name, to, message, _time.SyncDelay + wait);
+    }
+
+    /// <inheritdoc />
     public IDisposable? BeginScope<TState>(TState state)
         where TState : notnull => null;
 
@@ -499,6 +507,16 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
             }
         };
         world.Time.Schedule(ExpirationSweepInterval, sweep);
+    }
+
+    // Replaces the DiskWaitReporter of a real node. The clock is still at the start of the fsync that has just ended.
+    private void ReportDiskWait()
+    {
+        var interval = world.Options.Timeouts.DiskWaitInterval;
+        for (var wait = interval; _time.SyncDelay + wait < ElapsedSyncTime; wait += interval)
+        {
+            Replica?.Policies.Fitness.SendDiskWait(wait);
+        }
     }
 
     private void ReportCompletedWrites()

@@ -230,7 +230,7 @@ public sealed class GrayFailureTests
     {
         var limits = new RaftLimits { MaxPendingEntries = queueLength, MaxInflightBytes = 1, MaxMessageBytes = 1 };
         var cluster = new Scenario(limits: limits);
-        cluster.World.GetMachine("leader").SyncTime = TimeSpan.FromSeconds(3);
+        cluster.World.GetMachine("leader").SyncTime = TimeSpan.FromSeconds(1.9); // Too fast to count as a hang.
 
         cluster.Write("leader", count: 200);
 
@@ -245,7 +245,7 @@ public sealed class GrayFailureTests
         var limits = new RaftLimits { MaxPendingEntries = 60, MaxInflightBytes = 1, MaxMessageBytes = 1 };
         var cluster = new Scenario(limits: limits);
         cluster.World.Network.MaxDelayMs = 40;
-        cluster.World.GetMachine("leader").SyncTime = TimeSpan.FromSeconds(1.8); // Too fast for an election timeout.
+        cluster.World.GetMachine("leader").SyncTime = TimeSpan.FromSeconds(1.8); // Too fast to count as a hang.
 
         for (var i = 1UL; i <= 600; i++)
         {
@@ -265,17 +265,14 @@ public sealed class GrayFailureTests
         var cluster = new Scenario();
         var leader = cluster.World.GetMachine("leader");
         var syncCount = leader.Disk.SyncCount;
-        leader.SyncTime = TimeSpan.FromSeconds(2);
+        leader.DuringNextSync = () => leader.SyncTime = TimeSpan.FromSeconds(1.5); // After the fsync of the log.
+        cluster.Submit("leader", new SimulatedCommand(
+            3, [("a", KeyOperation.Put), ("b", KeyOperation.Put), ("c", KeyOperation.Put)]));
 
-        for (var i = 1UL; !leader.Replica!.Policies.Disk.IsSlow && i <= 600; i++)
-        {
-            cluster.Submit("leader", new SimulatedCommand(
-                3 * i, [("a", KeyOperation.Put), ("b", KeyOperation.Put), ("c", KeyOperation.Put)]));
-            cluster.Wait(0.1);
-        }
+        cluster.WaitUntil(() => leader.Replica!.Policies.Disk.IsSlow);
 
-        // The average passes 1.5 s with the fifth fsync, and one step can have three.
-        Assert.InRange(leader.Disk.SyncCount - syncCount, 5, 7);
+        // One fsync of the log, and two of the ingestion.
+        Assert.Equal(3, leader.Disk.SyncCount - syncCount);
     }
 
     [Fact]

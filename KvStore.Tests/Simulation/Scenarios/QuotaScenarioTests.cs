@@ -160,6 +160,22 @@ public sealed class QuotaScenarioTests
         Assert.Equal("leader", _cluster.Leader);
     }
 
+    // Each attempt holds up the deletes that would make room.
+    [Fact]
+    public void A_full_leader_whose_transfers_fail_backs_off_but_keeps_trying()
+    {
+        var cluster = new Scenario(writeQuorum: 1, nodeCount: 3);
+        cluster.World.Network.Filter = (_, _, message) => message is not TimeoutNow;
+        SetVolumes(cluster, Full, "leader");
+
+        cluster.Wait(120);
+
+        Assert.InRange(cluster.World.Counts.Get(nameof(RaftEvent.LeadershipTransferStarted)), 10, 30);
+        cluster.Heal();
+        cluster.Wait(13);
+        Assert.NotEqual("leader", cluster.Leader);
+    }
+
     [Fact]
     public void A_new_leader_waits_for_reports_before_it_accepts_a_write()
     {

@@ -25,6 +25,7 @@ internal sealed class Scenario
     /// <param name="configure">Changes further options of the nodes.</param>
     /// <param name="nodeCount">The size of the cluster.</param>
     /// <param name="spareCount">The number of further nodes, which wait to be added.</param>
+    /// <param name="prepare">Changes the machines before they start.</param>
     public Scenario(
         int? writeQuorum = 2,
         int lagMs = 0,
@@ -35,7 +36,8 @@ internal sealed class Scenario
         RaftLimits? limits = null,
         Func<ReplicaOptions, ReplicaOptions>? configure = null,
         int nodeCount = World.DefaultMachineCount,
-        int spareCount = 0)
+        int spareCount = 0,
+        Action<World>? prepare = null)
     {
         World = new World(seed, isTracing: true, nodeCount, spareCount) { CacheBytes = cacheBytes };
         World.Options = World.Options with
@@ -58,6 +60,7 @@ internal sealed class Scenario
             World.Machines[0].Disk = restored;
         }
 
+        prepare?.Invoke(World);
         World.Machines.ForEach(machine => machine.Start());
         Wait(2);
     }
@@ -262,6 +265,10 @@ internal sealed class Scenario
     /// </summary>
     public void ForceCampaign(string follower) => World.GetMachine(follower).Post(replica => replica.Receive(
         replica.Raft.LeaderId!, new TimeoutNow { ClusterId = replica.Raft.ClusterId, Term = replica.Raft.Term }));
+
+    /// <summary>Makes the leader start a transfer that its policy has not asked for.</summary>
+    public void StartTransfer(string target) =>
+        World.Leader!.Post(leader => leader.RaftNode.TransferLeadership(target, LeaderChange.Unknown));
 
     /// <summary>Runs until the leader has just renewed its lease.</summary>
     public void WaitForLeaseRenewal()

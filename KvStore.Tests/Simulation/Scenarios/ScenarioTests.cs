@@ -202,7 +202,7 @@ public sealed class ScenarioTests
         cluster.Wait(15);
         Assert.NotEqual("leader", cluster.Leader);
 
-        cluster.World.Leader!.Post(replica => replica.Policies.Leadership.ResetFailbackBackoff());
+        cluster.World.Leader!.Post(replica => replica.RaftNode.ResetCooldowns());
         cluster.Wait(2);
         Assert.Equal("leader", cluster.Leader);
     }
@@ -222,7 +222,7 @@ public sealed class ScenarioTests
         var target = cluster.Leader == "follower1" ? "follower2" : "follower1";
         var failureCount = cluster.World.Counts.Get(nameof(RaftEvent.LeadershipTransferFailed));
         cluster.World.Network.Filter = (_, to, message) => to != target || message is not TimeoutNow;
-        cluster.World.Leader!.Post(replica => replica.RaftNode.TransferLeadership(target, TimeSpan.FromSeconds(1)));
+        cluster.StartTransfer(target);
         cluster.Wait(15);
 
         Assert.Equal(failureCount + 1, cluster.World.Counts.Get(nameof(RaftEvent.LeadershipTransferFailed)));
@@ -252,7 +252,7 @@ public sealed class ScenarioTests
             isSent |= message is TimeoutNow;
             return message is not TimeoutNow;
         };
-        cluster.World.Leader!.Post(leader => leader.RaftNode.TransferLeadership("follower1", TimeSpan.FromSeconds(1)));
+        cluster.StartTransfer("follower1");
         cluster.WaitUntil(() => isSent);
         var lastIndex = cluster.LastIndexOf("leader");
 
@@ -285,7 +285,7 @@ public sealed class ScenarioTests
         cluster.Partition("leader follower1");
         cluster.Wait(0.5);
         cluster.World.Network.Filter = (_, _, message) => message is not TimeoutNow;
-        leader.Post(replica => replica.RaftNode.TransferLeadership("follower1", TimeSpan.FromSeconds(1)));
+        cluster.StartTransfer("follower1");
         cluster.WaitUntil(() => raft.IsSuccessorCampaigning);
         var lastIndex = raft.LastIndex;
 
@@ -303,7 +303,7 @@ public sealed class ScenarioTests
         var cluster = new Scenario();
         cluster.Wait(5.3); // Between two heartbeats.
         cluster.World.Network.Filter = (_, _, message) => message is not TimeoutNow;
-        cluster.World.Leader!.Post(leader => leader.RaftNode.TransferLeadership("follower1", TimeSpan.FromSeconds(1)));
+        cluster.StartTransfer("follower1");
         var lastIndex = cluster.LastIndexOf("leader");
         cluster.Write("leader");
         Assert.Equal(lastIndex, cluster.LastIndexOf("leader"));
@@ -339,6 +339,19 @@ public sealed class ScenarioTests
 
         Assert.Equal(2, unresponsive.Count);
         Assert.DoesNotContain(cluster.Leader, unresponsive.Append("leader"));
+    }
+
+    // Commands wait during a transfer, and a shutdown waits for them.
+    [Fact]
+    public void A_leader_that_shuts_down_gives_up_if_no_transfer_succeeds()
+    {
+        var cluster = new Scenario();
+        cluster.World.Network.Filter = (_, _, message) => message is not TimeoutNow;
+
+        cluster.World.Leader!.BeginShutdown();
+        cluster.Wait(10);
+
+        Assert.Equal(3, cluster.World.Counts.Get(nameof(RaftEvent.LeadershipTransferStarted)));
     }
 
     // A jump of the cluster time would make every lock with a TTL expire early by the same amount.
@@ -499,10 +512,10 @@ public sealed class ScenarioTests
     {
         var cluster = new Scenario();
         var slowMachine = cluster.World.GetMachine("leader");
-        slowMachine.SyncTime = TimeSpan.FromSeconds(3.5);
+        slowMachine.SyncTime = TimeSpan.FromSeconds(1.9);
         cluster.Write("leader");
         cluster.Wait(5);
-        Assert.Equal("leader", cluster.Leader); // A single slow fsync is tolerated.
+        Assert.Equal("leader", cluster.Leader); // A single slow fsync is tolerated, unless it counts as a hang.
         cluster.Write("leader", count: 3);
         cluster.Wait(20);
 

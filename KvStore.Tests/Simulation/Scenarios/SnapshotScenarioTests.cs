@@ -45,6 +45,28 @@ public sealed class SnapshotScenarioTests
         Assert.InRange(_sentChunks.Count, KeyCount, 2 * KeyCount);
     }
 
+    // A follower fetches while the leader briefly lacks a majority, and drops the response once that is back.
+    [Fact]
+    public void A_log_fetch_does_not_interrupt_the_snapshot_that_the_leader_is_sending()
+    {
+        var cluster = new Scenario(retainedLogBytes: 100);
+        cluster.Crash("follower1");
+        for (var i = 0; i < 50; i++)
+        {
+            cluster.Write("leader", key: $"key {i}");
+        }
+
+        cluster.Start("follower1");
+        cluster.WaitUntil(() => cluster.World.GetMachine("follower1").NextChunkNumber > 0);
+        var follower = cluster.GetRaft("follower1");
+        var request = new FetchRequest(follower.Terms.Starts, follower.LastIndex) { ClusterId = follower.ClusterId };
+
+        cluster.World.Leader!.Post(leader => leader.Receive("follower1", request));
+
+        Simulation.AssertConvergence(cluster.World);
+        Assert.Equal(1, cluster.World.Counts.Get(nameof(RaftEvent.SnapshotSendStarted)));
+    }
+
     [Fact]
     public void Snapshots_from_a_crashed_leader_and_its_successor_have_different_IDs()
     {

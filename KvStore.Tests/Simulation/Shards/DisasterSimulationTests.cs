@@ -7,7 +7,7 @@ public sealed class DisasterSimulationTests
     /// <summary>The bugs of recovery, each with what the oracle reports, and a seed that shows it.</summary>
     internal static readonly Dictionary<InjectedBug, (string Pattern, int Seed)> Violations = new()
     {
-        [InjectedBug.RestoreKeepsGeneration] = ("^Durability: .* reverts slot", 42),
+        [InjectedBug.RestoreKeepsGeneration] = ("^Durability: .* reverts slot", 108),
         [InjectedBug.IgnoresGeneration] = ("^Single Owner: .* knows its successor", 1),
         [InjectedBug.IgnoresIncarnation] = ("^Single Owner: .* knows its successor", 1),
         [InjectedBug.EmptyShardClaimsAll] = ("^(Single Owner: both|Durability: shard1.* empty)", 14),
@@ -20,7 +20,7 @@ public sealed class DisasterSimulationTests
     [Fact]
     public void Shards_recover_from_disasters_and_a_seed_repeats_exactly()
     {
-        var results = Enumerable.Range(1, 12).Select(seed => Run(seed, InjectedBug.None)).ToList();
+        var results = Enumerable.Range(1, 24).Select(seed => Run(seed, InjectedBug.None)).ToList();
 
         Assert.All(results, result => Assert.Null(result.Failure));
         Assert.All(

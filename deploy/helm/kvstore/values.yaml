@@ -64,7 +64,7 @@ resources:
   requests: {cpu: 100m, memory: 512Mi}
   limits: {memory: 1Gi}
 
-# How long a leader may be silent before it is replaced. Raise it if the volumes take more than a second for an fsync.
+# How long a leader may be silent before it is replaced. A wait for its volume is not silence.
 electionTimeoutMs: 2000
 
 # Whether FLUSHALL and FLUSHDB are allowed.

@@ -45,12 +45,22 @@ public sealed record ReplicationInfo(
     BackupAgeInfo? Backup,
     IReadOnlyList<MemberInfo> Members)
 {
+    /// <summary>Why the leader has been elected; null if there is none.</summary>
+    public LeaderChangeInfo? LeaderChange { get; init; }
+
     /// <summary>The range of the simulated lag; null if it is off.</summary>
     public LagInfo? SimulatedLag { get; init; }
 
     /// <inheritdoc cref="MembersInfo.WriteQuorumIsDefault"/>
     public bool? WriteQuorumIsDefault { get; init; }
 }
+
+/// <summary>The reason for a change of leader.</summary>
+/// <param name="Reason">One of the reasons listed in docs/failover.md, such as <c>slow_disk</c>.</param>
+/// <param name="Description">
+/// A clause that can follow "because", such as "follower2 syncs in 2 ms, leader in 200".
+/// </param>
+public sealed record LeaderChangeInfo(string Reason, string Description);
 
 /// <summary>A follower's replication progress, as seen by the leader.</summary>
 /// <param name="Id">The follower's ID.</param>

@@ -1,15 +1,11 @@
 namespace KvStore.Raft;
 
 /// <summary>Moves the node between terms and roles: it campaigns, votes and counts votes (Rules 1 and 3).</summary>
-internal sealed class Election(
-    RaftState state,
-    ElectionTimer timer,
-    CrashLoopDetector crashLoops,
-    Membership membership,
-    SnapshotTransfer snapshots)
+internal sealed class Election(RaftState state, ElectionTimer timer, Membership membership, SnapshotTransfer snapshots)
 {
     private readonly Dictionary<Peer, VoteResponse> _votes = [];
     private readonly List<GrantedLease> _previousLeases = []; // Of this node and its voters, when they voted.
+    private LeaderChange _change = LeaderChange.Unknown; // The reason for the latest campaign.
     private TimeSpan _campaignDeadline;
     private TimeSpan _awaitsOutcomeUntil = TimeSpan.MinValue; // Of the campaign that has this node's vote.
     private TimeSpan? _activeSince; // A peer that has answered no pre-vote since then is not expected to vote.
@@ -34,16 +30,17 @@ internal sealed class Election(
         && (state.IsCandidate || state.Roster.Find(state.VotedFor) is { IsConnected: true });
 
     /// <summary>Moves to a higher term, as a follower that knows no leader yet (Rule 1).</summary>
-    public void BecomeFollower(long term)
+    /// <param name="sourceId">The node that has started the term, or has told this node of it.</param>
+    public void BecomeFollower(long term, string sourceId)
     {
         if (state.Leader is not null)
         {
             state.Output.Emit(new RaftEvent.SteppedDown(term));
         }
 
+        state.Cooldowns.OnTermEnding(sourceId);
+        timer.OnLeaderLost(timer.LeaderLoss);
         state.EnterTerm(term);
-        crashLoops.OnNewTerm(state.Now);
-        timer.OnLeaderLost();
     }
 
     /// <summary>Abandons a campaign that has timed out.</summary>
@@ -62,6 +59,16 @@ internal sealed class Election(
         if (duration >= RaftState.ResponseTimeout)
         {
             state.IsCandidate = false; // Another node may have been elected in the meantime.
+        }
+    }
+
+    /// <summary>Extends the campaign by the fsync of this node's vote, before which no other node knew of it.</summary>
+    public void OnSynced(TimeSpan syncTime)
+    {
+        if (state.IsHardStateDirty && IsAwaitingOutcome)
+        {
+            _campaignDeadline += syncTime;
+            _awaitsOutcomeUntil += syncTime;
         }
     }
 
@@ -87,11 +94,6 @@ internal sealed class Election(
     /// </summary>
     public void HandleRequestVote(Peer peer, RequestVote request)
     {
-        if (!state.HasActiveLeader)
-        {
-            state.Output.Emit(new RaftEvent.VoteRequested(peer.Id, state.Term));
-        }
-
         var hasVoted = state.VotedFor.Length > 0;
         var isGranted = (!hasVoted || state.VotedFor == peer.Id)
             && state.Leader is null
@@ -155,17 +157,19 @@ internal sealed class Election(
             state is { Leader: null, Follower: null } && state.VotedFor == state.Options.NodeId,
             $"Election Safety: term {state.Term} already has a leader, or this node has not voted for itself.");
         state.IsCandidate = false;
-        state.Leader = new LeaderState(state, membership, snapshots, [.. _previousLeases]);
+        state.Leader = new LeaderState(state, membership, snapshots, [.. _previousLeases], _change);
+        timer.OnElected();
         state.Leader.Start(peerClocks);
     }
 
     /// <summary>Becomes a candidate in a new term, and requests votes once its own vote is persisted.</summary>
-    /// <param name="followsPreVote">Whether the peers that are going to vote have just been heard from.</param>
-    public void Campaign(bool followsPreVote, long minTerm = 0)
+    /// <param name="transfer">The reason for a transfer to this node; null if the campaign follows a pre-vote.</param>
+    public void Campaign(LeaderChange? transfer = null, long minTerm = 0)
     {
-        _activeSince = followsPreVote ? state.Now - state.Timeouts.Inactivity : null;
+        _change = transfer ?? timer.LeaderLoss ?? new(LeaderChangeReason.NoLeader, "the cluster had no leader");
+        _activeSince = transfer is null ? state.Now - state.Timeouts.Inactivity : null;
         var nextTerm = Math.Max(state.Term, _highestPreVoteTerm) + 1;
-        BecomeFollower(Math.Max(nextTerm, minTerm));
+        BecomeFollower(Math.Max(nextTerm, minTerm), state.Options.NodeId);
         VoteFor(state.Options.NodeId);
         state.IsCandidate = true;
         _campaignDeadline = state.Now + RaftState.ResponseTimeout;

@@ -9,6 +9,7 @@ internal sealed class ElectionTimer(RaftState state)
     // A peer that can never win keeps sending pre-votes, so what it can cost this node is bounded.
     private bool _hasPostponedRound;
     private bool _hasConceded; // Since the last timeout began.
+    private LeaderChange? _leaderLoss;
 
     /// <summary>The time between pre-vote rounds, and also the maximum jitter that is added to a timeout.</summary>
     public TimeSpan PreVoteInterval => state.Timeouts.Heartbeat;
@@ -18,6 +19,14 @@ internal sealed class ElectionTimer(RaftState state)
 
     /// <summary>Whether the timeout has elapsed without a leader, so that enough pre-votes start a campaign.</summary>
     public bool IsPreCandidate { get; set; }
+
+    /// <summary>Why this node has given up on its last leader; null if it has not, or has had none.</summary>
+    public LeaderChange? LeaderLoss => state is { LastLeaderContactAt: not null, HasActiveLeader: false }
+        ? new(LeaderChangeReason.Silent, $"{state.Follower!.Leader.Id} sent nothing for an election timeout")
+        : _leaderLoss;
+
+    /// <summary>Forgets the loss that this node's election has made up for.</summary>
+    public void OnElected() => _leaderLoss = null;
 
     /// <summary>Restarts the timeout after a message from the current term's leader.</summary>
     /// <param name="hasMajority">
@@ -29,6 +38,7 @@ internal sealed class ElectionTimer(RaftState state)
         if (hasMajority)
         {
             state.LastLeaderContactAt = state.Now;
+            _leaderLoss = null;
             IsPreCandidate = false;
 
             // The preferred leader keeps sending pre-votes, to find out whether it could reach a majority as leader.
@@ -43,14 +53,22 @@ internal sealed class ElectionTimer(RaftState state)
         }
         else if (state.LastLeaderContactAt is not null)
         {
-            state.LastLeaderContactAt = null;
-            Reset(TimeSpan.Zero);
+            GiveUpOnLeader(new(LeaderChangeReason.NoMajority, $"{state.Follower!.Leader.Id} lacked a majority"));
         }
     }
 
-    /// <summary>Starts the shorter timeout, because the leader has disconnected or its term is over.</summary>
-    public void OnLeaderLost()
+    /// <summary>Treats a connected leader as absent until its next heartbeat, and starts a round soon.</summary>
+    public void GiveUpOnLeader(LeaderChange reason)
     {
+        _leaderLoss = reason;
+        state.LastLeaderContactAt = null;
+        Reset(TimeSpan.Zero);
+    }
+
+    /// <summary>Starts the shorter timeout, because the leader has disconnected or its term is over.</summary>
+    public void OnLeaderLost(LeaderChange? reason)
+    {
+        _leaderLoss = reason;
         state.LastLeaderContactAt = null;
         Reset(NoLeaderTimeout);
     }

@@ -6,11 +6,14 @@ namespace KvStore.Raft;
 /// </summary>
 internal sealed class LeadershipTransfer(RaftState state)
 {
-    // The target's time to win its election. Writes wait meanwhile.
-    private static readonly TimeSpan CampaignTimeout = TimeSpan.FromSeconds(1);
+    // The target gets this much time to catch up, and again to win its election. Writes wait meanwhile.
+    private const int SyncsPerPhase = 4;
+    private static readonly TimeSpan PhaseTimeout = TimeSpan.FromSeconds(1);
 
     private Progress? _target;
+    private LeaderChange _change = LeaderChange.Unknown;
     private TimeSpan _catchUpTimeout;
+    private TimeSpan _campaignTimeout;
     private TimeSpan? _deadline; // Null until the next Tick starts the timeout.
     private bool _isFirstStep;
     private bool _hasSentTimeoutNow;
@@ -24,7 +27,7 @@ internal sealed class LeadershipTransfer(RaftState state)
     public TimeSpan NextTimer => IsInProgress ? _deadline ?? state.Now : TimeSpan.MaxValue;
 
     /// <inheritdoc cref="RaftNode.TransferLeadership"/>
-    public void Start(Progress target, TimeSpan catchUpTimeout)
+    public void Start(Progress target, LeaderChange change, TimeSpan syncTime, TimeSpan targetSyncTime)
     {
         if (IsInProgress)
         {
@@ -32,11 +35,13 @@ internal sealed class LeadershipTransfer(RaftState state)
         }
 
         _target = target;
-        _catchUpTimeout = catchUpTimeout;
+        _change = change;
+        _catchUpTimeout = PhaseTimeout + (SyncsPerPhase * TimeSpans.Max(syncTime, targetSyncTime));
+        _campaignTimeout = PhaseTimeout + (SyncsPerPhase * targetSyncTime);
         _deadline = null;
         _isFirstStep = true;
         _hasSentTimeoutNow = false;
-        state.Output.Emit(new RaftEvent.LeadershipTransferStarted(target.Peer.Id, state.Term));
+        state.Output.Emit(new RaftEvent.LeadershipTransferStarted(target.Peer.Id, state.Term, change));
     }
 
     /// <summary>Sends <see cref="TimeoutNow"/> once the target has the whole log, or aborts at the deadline.</summary>
@@ -55,11 +60,11 @@ internal sealed class LeadershipTransfer(RaftState state)
         else if (!_hasSentTimeoutNow && _target.IsProbed && _target.MatchIndex == state.LastIndex)
         {
             _hasSentTimeoutNow = true;
-            _deadline = state.Now + CampaignTimeout;
+            _deadline = state.Now + _campaignTimeout;
 
             // The target skips the pre-vote, so it can learn the cluster time only from this node (Rule 15).
             state.Leader!.Sender.SendHeartbeat(_target);
-            state.Output.Send(_target.Peer, new TimeoutNow());
+            state.Output.Send(_target.Peer, new TimeoutNow { Change = _change });
         }
         else if (state.Now >= _deadline)
         {
@@ -85,7 +90,8 @@ internal sealed class LeadershipTransfer(RaftState state)
 
     private void Abort(Progress target)
     {
-        state.Output.Emit(new RaftEvent.LeadershipTransferFailed(target.Peer.Id, state.Term));
+        state.Output.Emit(new RaftEvent.LeadershipTransferFailed(target.Peer.Id, state.Term, _change));
+        state.Cooldowns.RecordFailure(target.Peer);
         _target = null;
     }
 }

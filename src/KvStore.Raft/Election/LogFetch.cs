@@ -41,7 +41,7 @@ internal sealed class LogFetch(RaftState state, ElectionTimer timer, Election el
             return;
         }
 
-        OnLogReplaced(response.LastPosition.Term);
+        OnLogReplaced(response.LastPosition.Term, peer);
         state.AppendReceived(response, lagMs: null);
         state.CommitTo(Math.Min(response.CommitIndex, state.LastIndex));
         if (state.LastIndex < response.LastPosition.Index)
@@ -62,7 +62,7 @@ internal sealed class LogFetch(RaftState state, ElectionTimer timer, Election el
             && IsStillNeeded(chunk.RequesterPosition!.Value)
             && state.TryTruncate(chunk.MatchIndex, peer.Id))
         {
-            OnLogReplaced(chunk.Terms![^1].Term);
+            OnLogReplaced(chunk.Terms![^1].Term, peer);
         }
 
         if (!IsLeaderless)
@@ -73,14 +73,15 @@ internal sealed class LogFetch(RaftState state, ElectionTimer timer, Election el
         var isInstalled = snapshots.ReceiveChunk(peer, chunk);
         if (isInstalled)
         {
-            OnLogReplaced(state.Terms.LastTerm);
+            OnLogReplaced(state.Terms.LastTerm, peer);
             timer.ExpireNow();
         }
     }
 
     private void Respond(Peer peer, FetchRequest request)
     {
-        if (snapshots.IsInstalling)
+        // A leader's snapshot does what the requester wants, and would be lost if another took its place.
+        if (snapshots.IsInstalling || (state.Leader is not null && peer.SnapshotIndex > 0))
         {
             return;
         }
@@ -112,11 +113,11 @@ internal sealed class LogFetch(RaftState state, ElectionTimer timer, Election el
         IsLeaderless && requesterPosition == state.Log.LastPosition;
 
     // Adopts the term of the fetched log. A leader that this node still follows has to probe it again.
-    private void OnLogReplaced(long lastTerm)
+    private void OnLogReplaced(long lastTerm, Peer source)
     {
         if (lastTerm > state.Term)
         {
-            election.BecomeFollower(lastTerm);
+            election.BecomeFollower(lastTerm, source.Id);
         }
 
         state.Follower?.RequestProbe();

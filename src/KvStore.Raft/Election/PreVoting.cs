@@ -5,12 +5,7 @@ namespace KvStore.Raft;
 /// its peers (Rule 2). The responses lead to a campaign, a log fetch (Rule 5) or a bootstrap (Rule 11).
 /// </summary>
 internal sealed class PreVoting(
-    RaftState state,
-    ElectionTimer timer,
-    Election election,
-    CrashLoopDetector crashLoops,
-    Membership membership,
-    SnapshotTransfer snapshots)
+    RaftState state, ElectionTimer timer, Election election, Membership membership, SnapshotTransfer snapshots)
 {
     private static readonly TimeSpan MaxChunkInterval = TimeSpan.FromSeconds(2);
 
@@ -85,15 +80,15 @@ internal sealed class PreVoting(
             _preVotes.Remove(peer);
         }
 
-        if (!peer.IsConnected && (state.Follower?.Leader.Id ?? state.VotedFor) == peer.Id)
+        if (!peer.IsConnected)
         {
-            crashLoops.OnLeaderDisconnected(peer, state.Now);
+            state.Cooldowns.OnDisconnected(peer);
         }
 
         // A former leader that keeps connecting and disconnecting must not postpone the election each time.
         if (!peer.IsConnected && state.Follower?.Leader == peer && state.LastLeaderContactAt is not null)
         {
-            timer.OnLeaderLost();
+            timer.OnLeaderLost(new(LeaderChangeReason.Disconnected, $"the connection to {peer.Id} closed"));
         }
         else if (timer.IsPreCandidate && peer.IsMember)
         {
@@ -108,10 +103,13 @@ internal sealed class PreVoting(
     public void HandlePreVote(Peer peer, PreVote request)
     {
         election.ObservePreVote(peer);
+
+        // A cooldown lets the others go first. The preferred leader campaigns as soon as it starts, so in a fast crash
+        // loop it would win every election and never commit anything.
         var couldVote = !state.HasActiveLeader
             && !election.IsAwaitingOutcome
             && state.IsVoter
-            && !crashLoops.IsCrashLooping(peer, state.Now)
+            && !state.Cooldowns.IsCoolingDown(peer, limit: 2 * ElectionTimer.NoLeaderTimeout)
             && !membership.IsFormerMember(peer, request.LastPosition);
         var isUpToDate = election.IsUpToDate(request.LastPosition);
         if (couldVote && isUpToDate)
@@ -205,7 +203,7 @@ internal sealed class PreVoting(
             // its log positions as ETags and tokens. The time in milliseconds exceeds all those terms, even if that
             // cluster was itself restored, and it differs between two restores of the same backup.
             var isRestored = state.LastIndex > 0;
-            election.Campaign(followsPreVote: true, minTerm: isRestored ? state.WallClockMs : 0);
+            election.Campaign(minTerm: isRestored ? state.WallClockMs : 0);
         }
     }
 
@@ -217,7 +215,7 @@ internal sealed class PreVoting(
         var granted = voters.FindAll(preVote => preVote.Response.IsGranted).ConvertAll(preVote => preVote.Peer);
         if (state.Quorum.CanElect(granted))
         {
-            election.Campaign(followsPreVote: true);
+            election.Campaign();
             return;
         }
 

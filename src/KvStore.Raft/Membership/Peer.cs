@@ -40,11 +40,17 @@ public sealed class Peer
     /// <summary>The index of the snapshot that is being sent to the peer; 0 for none.</summary>
     public long SnapshotIndex { get; internal set; }
 
-    /// <summary>The monotonic time at which the latest attempt to send the peer a snapshot began.</summary>
-    public TimeSpan SnapshotStartedAt { get; internal set; }
-
     /// <summary>The number of the last snapshot chunk that the driver was asked to send to the peer.</summary>
     public int LastChunkNumber { get; internal set; }
+
+    /// <summary>How often in a row the peer has failed as a leader, or in becoming one (Rule 13).</summary>
+    internal int FailureCount { get; set; }
+
+    /// <summary>The monotonic time until which the peer should not lead, because of those failures.</summary>
+    internal TimeSpan CooldownEndsAt { get; set; } = TimeSpan.MinValue;
+
+    /// <summary>The monotonic time of the last of those failures.</summary>
+    internal TimeSpan FailedAt { get; set; }
 
     /// <summary>The commit index in the peer's last message.</summary>
     internal long CommitIndex { get; set; }

@@ -5,8 +5,13 @@ namespace KvStore.Raft;
 /// quorum, what is committed, and whether its term is confirmed. It owns the classes that do the leader's other work.
 /// </summary>
 /// <param name="previousLeases">The leases that this node and its voters had granted when they voted.</param>
+/// <param name="change">Why this node has campaigned.</param>
 internal sealed class LeaderState(
-    RaftState state, Membership membership, SnapshotTransfer snapshots, List<GrantedLease> previousLeases)
+    RaftState state,
+    Membership membership,
+    SnapshotTransfer snapshots,
+    List<GrantedLease> previousLeases,
+    LeaderChange change)
 {
     private static readonly TimeSpan QuorumLossTimeout = TimeSpan.FromSeconds(1);
 
@@ -23,6 +28,9 @@ internal sealed class LeaderState(
 
     /// <summary>The progress of each peer, in their order. The array is replaced when the peers change.</summary>
     public Progress[] Followers => _followers;
+
+    /// <summary>Why this node has become the leader.</summary>
+    public LeaderChange Change => change;
 
     /// <summary>The index of this leader's first entry.</summary>
     public long TermStartIndex { get; } = state.LastIndex + 1;
@@ -111,7 +119,8 @@ internal sealed class LeaderState(
 
         state.ExclusionReason = null;
         state.Visibility.CancelLags();
-        state.Output.Emit(new RaftEvent.BecameLeader(state.Term));
+        state.Cooldowns.OnLeaderKnown();
+        state.Output.Emit(new RaftEvent.BecameLeader(state.Term, change));
         membership.AppendInitialConfig();
         foreach (var follower in _followers)
         {

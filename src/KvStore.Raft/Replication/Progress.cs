@@ -17,8 +17,8 @@ public sealed class Progress
     /// <summary>Whether the operator has paused replication to the follower.</summary>
     public bool IsPaused { get; internal set; }
 
-    /// <summary>When the follower last reported that entries were lost on the way; null if it has not.</summary>
-    public TimeSpan? LastGapAt { get; internal set; }
+    /// <summary>Whether the follower has reported that entries were lost on the way, and still lacks them.</summary>
+    public bool LacksLostEntries => MatchIndex < LastLostIndex;
 
     /// <summary>
     /// The highest index up to which the follower has persisted the leader's log. Never decreases for the same store.
@@ -48,6 +48,9 @@ public sealed class Progress
 
     /// <summary>Whether the store has lost acknowledged entries, which invalidates <see cref="MatchIndex"/>.</summary>
     internal bool IsStaleStore { get; set; }
+
+    /// <summary>The last entry that had been sent when the follower last reported a gap.</summary>
+    internal long LastLostIndex { get; set; }
 
     /// <summary>The next entry to send. Greater than <see cref="MatchIndex"/> once the follower is probed.</summary>
     internal long NextIndex { get; set; }

@@ -26,7 +26,10 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
         // Committed entries are identical on all nodes, so earlier terms need no comparison.
         var terms = state.Terms.StartsSince(peer.CommitIndex);
         var config = state.Log.ConfigAt(state.CommitIndex);
-        state.Output.Send(peer, new Probe(terms, state.LastIndex, _lastProbeNumber, leader.ClaimsMajority, config));
+        state.Output.Send(peer, new Probe(terms, state.LastIndex, _lastProbeNumber, leader.ClaimsMajority, config)
+        {
+            Change = leader.Change,
+        });
     }
 
     /// <summary>Updates a follower's progress, and with it the commit index.</summary>
@@ -63,7 +66,7 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
         AdvanceVisible(follower, response);
         if (response.HasGap && peer.SnapshotIndex == 0)
         {
-            follower.LastGapAt = state.Now;
+            follower.LastLostIndex = follower.NextIndex - 1;
             follower.Rewind();
         }
     }
@@ -90,6 +93,7 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
         }
 
         follower.IsProbed = true;
+        follower.LastLostIndex = 0;
         follower.NextIndex = response.MatchIndex + 1;
         follower.CatchUpIndex = state.LastIndex;
         membership.UpdateVoters(leader.Followers);

@@ -34,7 +34,6 @@ internal sealed class SnapshotTransfer(RaftState state)
 
         var index = state.Log.AppliedIndex;
         peer.SnapshotIndex = index;
-        peer.SnapshotStartedAt = state.Now;
         peer.SnapshotId = state.Random.NextInt64();
         state.Output.Emit(new RaftEvent.SnapshotSendStarted(peer.Id, index));
         var config = state.Log.ConfigAt(index) ?? state.Log.ConfigAt(state.CommitIndex);

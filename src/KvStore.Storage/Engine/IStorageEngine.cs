@@ -15,6 +15,9 @@ internal interface IStorageEngine : IStorageReader
     /// </summary>
     int MinBlobBytes => int.MaxValue;
 
+    /// <summary>Identifies the <see cref="Commit"/> in progress; 0 if there is none. Thread-safe.</summary>
+    long PendingCommitNumber => 0;
+
     /// <summary>Called by the thread whose read meets corrupt data, before the read throws.</summary>
     Action<CorruptionException>? OnCorruption { set; }
 

@@ -106,6 +106,18 @@ public sealed unsafe class Poller
         }
     }
 
+    /// <summary>
+    /// Sends as much of the sockets' queued data as the kernel accepts, in place of a poller's thread that is blocked.
+    /// Flushes that this completes continue on the calling thread. Thread-safe.
+    /// </summary>
+    public void SendQueued()
+    {
+        foreach (var (_, socket) in _socketsById)
+        {
+            socket.SendQueued();
+        }
+    }
+
     /// <summary>Registers a socket. Data that it has already received raises an event.</summary>
     internal void Add(SocketConnection socket)
     {

@@ -86,6 +86,9 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
 
     void IThreadPoolWorkItem.Execute() => _input.TryCompleteRead();
 
+    /// <inheritdoc cref="Poller.SendQueued"/>
+    public void SendQueued() => _output.OnWritable();
+
     /// <summary>Handles an epoll event mask. Called on the poller's thread.</summary>
     public void OnEvents(uint events)
     {

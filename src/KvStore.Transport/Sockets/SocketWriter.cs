@@ -91,7 +91,7 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
         }
     }
 
-    /// <summary>Sends queued data after the socket has become writable. Called on the poller's thread.</summary>
+    /// <summary>Sends queued data, if the socket has become writable. Thread-safe.</summary>
     public void OnWritable()
     {
         FlushResult result;

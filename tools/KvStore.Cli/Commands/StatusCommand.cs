@@ -103,6 +103,7 @@ internal sealed class StatusCommand : ClusterCommand
     {
         Healthy = isHealthy,
         Leader = status.LeaderId,
+        status.LatestReport?.LeaderChange,
         status.LatestReport?.PreferredLeader,
         status.Term,
         status.LatestReport?.WriteQuorum,
@@ -147,6 +148,11 @@ internal sealed class StatusCommand : ClusterCommand
         output.WriteLine();
         WriteAlarms(output, status);
         output.WriteLine(Summarize(status, subject));
+        if (status.LatestReport is { Leader: { } leaderId, LeaderChange: { } change })
+        {
+            output.WriteLine($"{leaderId} was elected because {change.Description}.");
+        }
+
         WriteQuorumWarning(output, status);
         if (status.LatestReport?.SimulatedLag is { } lag)
         {

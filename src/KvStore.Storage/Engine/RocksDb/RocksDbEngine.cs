@@ -36,6 +36,8 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     // that check. A synced write after it closes the gap.
     private bool _mustSyncNextWrite;
 
+    private long _commitCount;
+    private long _pendingCommitNumber;
     private volatile bool _isDisposed;
 
     static RocksDbEngine()
@@ -124,6 +126,8 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     public Task Closed => _database.Closed;
 
+    public long PendingCommitNumber => Volatile.Read(ref _pendingCommitNumber);
+
     public BulkLoad BulkLoad => _tuner.BulkLoad;
 
     public int MinBlobBytes => _tuner.MinBlobBytes;
@@ -191,22 +195,22 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     public void Commit(IStorageBatch batch, bool sync)
     {
-        if (batch is RocksDbSstBatch sstBatch)
+        _commitCount++;
+        Volatile.Write(ref _pendingCommitNumber, _commitCount);
+        try
         {
-            Ingest(sstBatch);
-            _mustSyncNextWrite = true;
-            return;
+            if (batch is RocksDbSstBatch sstBatch)
+            {
+                Ingest(sstBatch);
+            }
+            else
+            {
+                Write((RocksDbWriteBatch)batch, sync || _mustSyncNextWrite);
+            }
         }
-
-        sync |= _mustSyncNextWrite;
-        _mustSyncNextWrite = false;
-        var writeBatch = (RocksDbWriteBatch)batch;
-        _database.Write(writeBatch, sync);
-        _reclaimer?.OnRangesDeleted(writeBatch.DeletedRanges);
-        if (sync)
+        finally
         {
-            var sequence = rocksdb_get_latest_sequence_number(_database.Handle);
-            RandomAccess.Write(_syncedSequenceFile, MemoryMarshal.AsBytes(new ReadOnlySpan<long>(in sequence)), 0);
+            Volatile.Write(ref _pendingCommitNumber, 0);
         }
     }
 
@@ -285,12 +289,25 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         }
     }
 
+    private void Write(RocksDbWriteBatch batch, bool sync)
+    {
+        _mustSyncNextWrite = false;
+        _database.Write(batch, sync);
+        _reclaimer?.OnRangesDeleted(batch.DeletedRanges);
+        if (sync)
+        {
+            var sequence = rocksdb_get_latest_sequence_number(_database.Handle);
+            RandomAccess.Write(_syncedSequenceFile, MemoryMarshal.AsBytes(new ReadOnlySpan<long>(in sequence)), 0);
+        }
+    }
+
     private void Ingest(RocksDbSstBatch batch)
     {
         var paths = batch.Finish();
         var family = _database.GetFamily(batch.Family);
         rocksdb_ingest_external_file_cf(_database.Handle, family, paths, paths.Length, IngestOptions, out var error);
         RocksDbErrors.ThrowIfFailed(error);
+        _mustSyncNextWrite = true;
     }
 
     private sealed class SnapshotRowReader(RocksDbEngine engine, RocksDbDatabase.Lease lease) : IStorageReader

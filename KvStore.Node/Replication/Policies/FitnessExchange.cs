@@ -1,0 +1,156 @@
+using KvStore.Node.Configuration;
+using KvStore.Node.Runtime;
+
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// Sends and receives <see cref="FitnessReport"/>s. From them a node knows which peers it reaches, how fast their disks
+/// are, and that a silent peer is only waiting for its disk. Used on the replication loop, except where documented.
+/// </summary>
+internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode, SyncMonitor disk, IPeerNetwork network)
+{
+    private readonly RaftStatus _raft = raftNode.Status;
+    private readonly Dictionary<string, (FitnessReport Report, TimeSpan ReceivedAt)> _received = [];
+    private volatile (string To, FitnessReport Report)[] _sent = [];
+    private long _sentTerm;
+
+    /// <summary>When the next reports are due, in monotonic time.</summary>
+    public TimeSpan NextTimer { get; private set; }
+
+    /// <summary>Until when this node reports no quorum. See <see cref="RaftTimeouts.PoorQuorum"/>.</summary>
+    public TimeSpan DistrustsQuorumUntil { get; set; } = TimeSpan.MinValue;
+
+    private int RequiredFollowers => Math.Max(_raft.LatestSettings?.WriteQuorum ?? 0, _raft.Quorums.Commit);
+
+    /// <summary>Sends the reports at intervals, and before the first fsync of a new term.</summary>
+    public void SendIfDue()
+    {
+        if (_raft.Now >= NextTimer || _raft.Term != _sentTerm)
+        {
+            NextTimer = _raft.Now + RaftTimeouts.FitnessInterval;
+            _sentTerm = _raft.Term;
+            SendReports();
+        }
+    }
+
+    /// <summary>Tells the peers that the loop is alive, and waits for the disk. Thread-safe.</summary>
+    public void SendDiskWait(TimeSpan duration)
+    {
+        foreach (var (to, report) in _sent)
+        {
+            network.SendNow(to, report with { DiskWaitMs = (int)duration.TotalMilliseconds });
+        }
+    }
+
+    /// <summary>Processes a peer's report.</summary>
+    public void Receive(string from, FitnessReport report)
+    {
+        if (_raft.FindPeer(from) is not { IsMember: true } peer || report.ClusterId != _raft.ClusterId)
+        {
+            return;
+        }
+
+        _received[from] = (report, _raft.Now);
+        if (report is { DiskWaitMs: > 0, IsReceiverActive: true } && report.Term == _raft.Term)
+        {
+            raftNode.KeepAlive(peer);
+            if (from == _raft.LeaderId)
+            {
+                JudgeWaitingLeader(from, report.DiskWaitMs);
+            }
+        }
+    }
+
+    /// <summary>Returns the times that a peer has last reported, and the number of voters that it reaches.</summary>
+    /// <param name="own">This node's fitness, from which that of a peer without reports is guessed.</param>
+    public Fitness GetFitness(Peer peer, Fitness own)
+    {
+        if (ExchangesReports(peer) && _received.GetValueOrDefault(peer.Id).Report is { } last)
+        {
+            var quorumSyncMs = last.QuorumSyncMs ?? double.PositiveInfinity;
+            return new Fitness(peer.Id, Impairment.None, GetSyncMs(last), quorumSyncMs, last.ReachedCount);
+        }
+
+        var activeCount = _raft.Followers.Count(follower => follower.IsVoter && _raft.IsActive(follower.Peer));
+        var couldHaveQuorum = activeCount >= RequiredFollowers;
+        return own with { NodeId = peer.Id, QuorumSyncMs = couldHaveQuorum ? 0 : double.PositiveInfinity };
+    }
+
+    /// <summary>Returns this node's times, and the number of voters that it reaches.</summary>
+    public Fitness MeasureOwnFitness()
+    {
+        var syncsMs = _raft.Peers.Select(FindSyncMsIfReached).OfType<double>().Order().ToList();
+        var hasQuorum = syncsMs.Count >= Math.Max(RequiredFollowers, _raft.Quorums.Election - 1);
+        var quorumSyncMs = hasQuorum ? syncsMs.ElementAtOrDefault(RequiredFollowers - 1) : double.PositiveInfinity;
+        return new Fitness(options.NodeId, Impairment.None, disk.SyncMs, quorumSyncMs, syncsMs.Count);
+    }
+
+    private static double GetSyncMs(FitnessReport report) => Math.Max(report.SyncMs, report.DiskWaitMs);
+
+    private void SendReports()
+    {
+        var own = MeasureOwnFitness();
+        var hasQuorum = double.IsFinite(own.QuorumSyncMs) && _raft.Now >= DistrustsQuorumUntil;
+        var report = new FitnessReport(own.SyncMs, hasQuorum ? own.QuorumSyncMs : null, own.ReachedCount, _raft.IsVoter)
+        {
+            ClusterId = _raft.ClusterId,
+            Term = _raft.Term,
+        };
+        _sent =
+        [
+            .. from peer in _raft.Peers
+               where ExchangesReports(peer)
+               select (peer.Id, report with { IsReceiverActive = FindRecent(peer) is not null }),
+        ];
+        Array.ForEach(_sent, sent => network.Send(sent.To, sent.Report));
+    }
+
+    // A leader whose disk hangs cannot transfer leadership, so its followers apply the rule. The storage may be shared,
+    // so only an fsync that has ended well into the leader's wait shows that this node's disk is faster.
+    private void JudgeWaitingLeader(string leaderId, int waitMs)
+    {
+        var wait = TimeSpan.FromMilliseconds(waitMs);
+        var sampleAfter = _raft.Now - wait + RaftTimeouts.FitnessInterval;
+        if (sampleAfter > _raft.Now)
+        {
+            return;
+        }
+
+        disk.RequestSampleAfter(sampleAfter);
+        if (wait >= options.Timeouts.Yield
+            && disk.Latest.EndedAt >= sampleAfter
+            && LeadershipRule.CompareWaiting(leaderId, waitMs, options.NodeId, disk.Latest.DurationMs) is { } change)
+        {
+            raftNode.GiveUpOnLeader(change);
+        }
+    }
+
+    private FitnessReport? FindRecent(Peer peer) =>
+        _received.TryGetValue(peer.Id, out var last) && _raft.Now - last.ReceivedAt < options.Timeouts.Yield
+            ? last.Report
+            : null;
+
+    private double? FindSyncMsIfReached(Peer peer)
+    {
+        // A paused follower, or one that is getting a snapshot or has a backlog, lacks entries under any leader.
+        var follower = _raft.Followers.FirstOrDefault(follower => follower.Peer == peer);
+        var losesEntries = follower
+            is { LacksLostEntries: true, IsPaused: false, Peer.SnapshotIndex: 0, LastResponse.IsApplyBehind: false };
+        if (!peer.IsConnected || peer.Role == MemberRole.Learner || losesEntries)
+        {
+            return null;
+        }
+
+        if (ExchangesReports(peer))
+        {
+            return FindRecent(peer) is { IsVoter: true, IsReceiverActive: true } report ? GetSyncMs(report) : null;
+        }
+
+        // Only its leader knows anything about a node of an earlier release.
+        var isPoor = follower is not null
+            && (!_raft.IsActive(peer) || follower.LastResponse is { Health.IsUnfitToLead: true });
+        return isPoor ? null : 0;
+    }
+
+    private bool ExchangesReports(Peer peer) => Math.Min(options.Format, peer.Format) >= FormatVersions.FitnessReports;
+}

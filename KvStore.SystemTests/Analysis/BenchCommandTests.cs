@@ -51,6 +51,19 @@ public sealed partial class BenchCommandTests : IDisposable
         Assert.Equal(7, svg.AsSpan().Count("stroke-dasharray")); // Three lines per panel, and one in the legend.
     }
 
+    [Theory]
+    [InlineData("leader-200", "syncs in")]
+    [InlineData("hang", "for its disk")]
+    public async Task A_leader_with_a_bad_disk_is_replaced_once_and_without_an_error(string row, string reason)
+    {
+        var (console, writer) = RecordedConsole.Create();
+        var settings = new BenchSettings { SlowDisk = true, Rows = row, Seconds = 20 };
+
+        await new BenchCommand(console).RunAsync(settings, CancellationToken.None);
+
+        Assert.Matches($"│ 0 +│ 1 +│ follower[12] .*{reason}", writer.ToString());
+    }
+
     [Fact]
     public async Task Every_workload_runs_without_errors_and_is_saved()
     {

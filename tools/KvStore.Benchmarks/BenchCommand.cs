@@ -45,6 +45,12 @@ internal sealed class BenchCommand(IAnsiConsole console)
             return 0;
         }
 
+        if (settings.SlowDisk)
+        {
+            await new SlowDiskBenchmark(console, settings).RunAsync(cancellationToken);
+            return 0;
+        }
+
         if (settings.Shards)
         {
             await new ShardBenchmark(console, settings).RunAsync(cancellationToken);

@@ -32,6 +32,8 @@ internal sealed record BenchSettings : IToolSettings
 
     public bool Move { get; init; }
 
+    public bool SlowDisk { get; init; }
+
     public int CpuPercent { get => _cpuPercent ?? 5; init => _cpuPercent = value; }
 
     public bool Alone { get; init; }
@@ -42,7 +44,11 @@ internal sealed record BenchSettings : IToolSettings
         init;
     }
 
-    public double Seconds { get => _seconds ?? (Workloads ? 1 : Eviction ? 20 : 5); init => _seconds = value; }
+    public double Seconds
+    {
+        get => _seconds ?? (Workloads ? 1 : Eviction ? 20 : SlowDisk ? 30 : 5);
+        init => _seconds = value;
+    }
 
     public int Rounds
     {
@@ -53,16 +59,20 @@ internal sealed record BenchSettings : IToolSettings
     public int Keys
     {
         get => _keys ?? (LargeData ? 6_000_000
-            : Move ? 2_000_000
+            : Move || SlowDisk ? 2_000_000
             : NewMember ? 1_000_000 : Workloads || Eviction ? 200_000 : 10_000);
         init => _keys = value;
     }
 
-    public int ValueBytes { get => _valueBytes ?? (LargeData || Move ? 500 : 100); init => _valueBytes = value; }
+    public int ValueBytes
+    {
+        get => _valueBytes ?? (LargeData || Move || SlowDisk ? 500 : 100);
+        init => _valueBytes = value;
+    }
 
     public int Followers
     {
-        get => _followers ?? (LargeData || Eviction || Shards || Move ? 2 : 5);
+        get => _followers ?? (LargeData || Eviction || Shards || Move || SlowDisk ? 2 : 5);
         init => _followers = value;
     }
 
@@ -121,6 +131,12 @@ internal sealed record BenchSettings : IToolSettings
             "Measure a move of slots alongside a new follower, and what clients notice of it. Defaults: 2000000 keys "
             + "of 500 bytes, and 4 connections and 2 followers for each shard.",
             (settings, value) => settings with { Move = value })
+        .Add<bool>(
+            "--slow-disk",
+            "Delay the nodes' fsyncs, and measure what a client notices and how often the leader changes. Needs Linux "
+            + "and cc. Defaults: 2 followers, and 30 seconds for each of the --rows "
+            + $"{string.Join(',', SlowDiskBenchmark.Rows)}.",
+            (settings, value) => settings with { SlowDisk = value })
         .Add<int>(
             "--cpu-percent PERCENT",
             "With --shards: the limit of each server process, as a percentage of one core. Default: 5.",
@@ -136,7 +152,8 @@ internal sealed record BenchSettings : IToolSettings
             (settings, value) => settings with { Connections = value })
         .Add<double>(
             "--seconds SECONDS",
-            "How long each store is measured in each round. Default: 5, or 1 with --workloads.",
+            "How long each store is measured in each round. Default: 5, or 1 with --workloads, or 30 with "
+            + "--slow-disk.",
             (settings, value) => settings with { Seconds = value })
         .Add<int>(
             "--rounds COUNT",
@@ -163,7 +180,8 @@ internal sealed record BenchSettings : IToolSettings
         .Add<string>(
             "--rows NAMES",
             "With --workloads: the workloads to run, such as get,zrank,ycsb-a. With --large-data: the data sets, such "
-            + "as strings,hashes. With --eviction: hit-rates,writes. With --shards: set,hset,bullmq. Default: all.",
+            + "as strings,hashes. With --eviction: hit-rates,writes. With --shards: set,hset,bullmq. With "
+            + "--slow-disk: the faults. Default: all.",
             (settings, value) => settings with { Rows = value })
         .Add<string>(
             "--systems NAMES",
@@ -171,7 +189,8 @@ internal sealed record BenchSettings : IToolSettings
             (settings, value) => settings with { Systems = value })
         .Add<string>(
             "--baseline DIRECTORY",
-            "With --workloads or --large-data: also compare with the build of KvStore.Node in this directory.",
+            "With --workloads, --large-data or --slow-disk: also compare with the build of KvStore.Node in this "
+            + "directory.",
             (settings, value) => settings with { Baseline = value })
         .Add<string>(
             "--node-modules DIRECTORY",
@@ -232,6 +251,7 @@ internal sealed record BenchSettings : IToolSettings
             && !Directory.Exists(Path.Combine(path, "bullmq")) =>
             "--node-modules must be a directory that contains bullmq. Create it with: npm install bullmq ioredis",
         { Workloads: false } when Direct || WaitAof => "--direct and --waitaof need --workloads.",
+        { SlowDisk: true } => FindSlowDiskError(),
         { Move: true }
             when Shards || Workloads || LargeData || Eviction || NewMember || Reads || CatchUp || Followers > 3 =>
             "--move takes only --keys, --value-bytes, --connections and at most 3 --followers.",
@@ -241,7 +261,7 @@ internal sealed record BenchSettings : IToolSettings
         { LargeData: true } => FindLargeDataError(),
         { Workloads: true } => FindWorkloadsError(),
         _ when (Rows ?? Baseline) is not null || CacheSizeMb is not null =>
-            "--rows, --baseline and --cache-size-mb need --workloads or --large-data.",
+            "--rows, --baseline and --cache-size-mb need --workloads or --large-data, or the first two --slow-disk.",
         _ when (Systems ?? NodeModules) is not null =>
             "--systems and --node-modules need --workloads.",
         _ => null,
@@ -251,6 +271,15 @@ internal sealed record BenchSettings : IToolSettings
         names?.Split(',').Except(knownNames).FirstOrDefault() is { } name
             ? $"{option} contains '{name}', which is not one of {string.Join(',', knownNames)}."
             : null;
+
+    private string? FindSlowDiskError() => this switch
+    {
+        _ when Workloads || LargeData || Eviction || NewMember || Shards || Move || Reads || CatchUp
+            || (Plot ?? Systems ?? NodeModules) is not null || (CacheSizeMb ?? _cpuPercent ?? _rounds) is not null =>
+            "--slow-disk takes only --rows, --seconds, --followers, --keys, --value-bytes and --baseline.",
+        _ when !OperatingSystem.IsLinux() => "--slow-disk needs Linux, where it preloads a library into the nodes.",
+        _ => FindUnknownName("--rows", Rows, SlowDiskBenchmark.Rows),
+    };
 
     private string? FindShardsError() => this switch
     {

@@ -58,7 +58,8 @@ internal static class ReplicaServices
             provider.GetRequiredService<PeerNetwork>().CheckConnections,
             provider.GetRequiredService<Watchdog>().Loop,
             GetTime(provider)));
-        services.AddSingleton<DiskWaitReporter>();
+        services.AddSingleton(provider =>
+            ActivatorUtilities.CreateInstance<DiskWaitReporter>(provider, options.Timeouts));
         services.AddSingleton<ReplicationLoop>();
         services.AddSingleton<ClientPause>();
         services.AddSingleton<LoopMaintenance>();

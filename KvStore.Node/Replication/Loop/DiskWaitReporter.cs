@@ -1,12 +1,10 @@
-using KvStore.Node.Configuration;
-
 namespace KvStore.Node.Replication;
 
 /// <summary>
 /// Speaks for the replication loop while that waits for the disk, and so can send neither heartbeats nor responses.
 /// The peers then do not take the node for dead, and followers can compare the wait with their own disks (Rule 13).
 /// </summary>
-internal sealed class DiskWaitReporter(Replica replica, LoopSignal signal, NodeOptions options, TimeProvider time)
+internal sealed class DiskWaitReporter(Replica replica, LoopSignal signal, RaftTimeouts timeouts, TimeProvider time)
     : IDisposable
 {
     private readonly Lock _gate = new();
@@ -19,8 +17,7 @@ internal sealed class DiskWaitReporter(Replica replica, LoopSignal signal, NodeO
         using var detached = ExecutionContext.SuppressFlow();
         lock (_gate)
         {
-            var interval = options.Timeouts.DiskWaitInterval;
-            _timer = time.CreateTimer(_ => OnTick(), null, interval, interval);
+            _timer = time.CreateTimer(_ => OnTick(), null, timeouts.DiskWaitInterval, timeouts.DiskWaitInterval);
         }
     }
 

@@ -65,6 +65,17 @@ public sealed partial class BenchCommandTests : IDisposable
     }
 
     [Fact]
+    public async Task Slow_shared_storage_causes_no_election_and_no_error()
+    {
+        var (console, writer) = RecordedConsole.Create();
+        var settings = new BenchSettings { SlowDisk = true, Rows = "shared" };
+
+        await new BenchCommand(console).RunAsync(settings, CancellationToken.None);
+
+        Assert.Matches("│ never +│ [0-9,.]+ +│ 0 +│ 0 +│", writer.ToString());
+    }
+
+    [Fact]
     public async Task Every_workload_runs_without_errors_and_is_saved()
     {
         var settings = new BenchSettings

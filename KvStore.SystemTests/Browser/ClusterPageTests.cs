@@ -51,6 +51,7 @@ public sealed class ClusterPageTests : BrowserTest
         await Expect(GetNodeCard(page, "leader")).ToHaveAttributeAsync("data-state", "isolated");
         await Expect(page.Locator(".events")).ToContainTextAsync("Two nodes claim leadership");
         await Expect(page.Locator(".events")).ToContainTextAsync("leader becomes leader again");
+        await Expect(page.Locator(".leader-change")).ToContainTextAsync("because leader is the preferred leader");
         Assert.Empty(BrowserErrors);
     }
 

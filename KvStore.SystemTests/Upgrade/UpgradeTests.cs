@@ -134,7 +134,7 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
             await RunAsync(Modify, "old-", "old-leader-");
 
             // The format stays while one node has the last release, so the others can be rolled back.
-            Assert.False(HasFormat(FormatVersions.OldestPeer + 1));
+            Assert.False(HasFormat(FormatVersions.Latest));
             await ReplaceAsync(LastRelease, Cluster.Leader, Cluster.Followers[0]);
             await writer.WaitForWriteAsync();
             await RunAsync(Modify, "new-leader-");

@@ -9,6 +9,7 @@ internal sealed record BenchSettings : IToolSettings
     private const int MinKeysPerConnection = 7_500; // Each half of a large load must take several requests.
 
     // The defaults of these options depend on the benchmark.
+    private readonly int[]? _connections;
     private readonly double? _seconds;
     private readonly int? _rounds;
     private readonly int? _keys;
@@ -40,8 +41,8 @@ internal sealed record BenchSettings : IToolSettings
 
     public int[] Connections
     {
-        get => field ?? (Workloads || Eviction || Shards ? [50] : LargeData || Move ? [4] : [1, 50, 200]);
-        init;
+        get => _connections ?? (Workloads || Eviction || Shards ? [50] : LargeData || Move ? [4] : [1, 50, 200]);
+        init => _connections = value;
     }
 
     public double Seconds
@@ -275,6 +276,7 @@ internal sealed record BenchSettings : IToolSettings
     private string? FindSlowDiskError() => this switch
     {
         _ when Workloads || LargeData || Eviction || NewMember || Shards || Move || Reads || CatchUp
+            || _connections is not null
             || (Plot ?? Systems ?? NodeModules) is not null || (CacheSizeMb ?? _cpuPercent ?? _rounds) is not null =>
             "--slow-disk takes only --rows, --seconds, --followers, --keys, --value-bytes and --baseline.",
         _ when !OperatingSystem.IsLinux() => "--slow-disk needs Linux, where it preloads a library into the nodes.",

@@ -106,14 +106,17 @@ internal static class ReplicaServices
 
     private static Watchdog CreateWatchdog(IServiceProvider provider, string nodeId)
     {
-        var leadership = provider.GetRequiredService<Replica>().Policies.Leadership;
+        var policies = provider.GetRequiredService<Replica>().Policies;
         return new Watchdog(
             nodeId,
             provider.GetRequiredService<SocketThreads>(),
-            isStalled => leadership.AreClientsStalled = isStalled,
+            isStalled => policies.Leadership.AreClientsStalled = isStalled,
             reason => ProcessExit.FailFast(nodeId, reason),
             GetTime(provider),
-            provider.GetRequiredService<ILogger<Watchdog>>());
+            provider.GetRequiredService<ILogger<Watchdog>>())
+        {
+            GetSyncMs = () => policies.Disk.SyncMs,
+        };
     }
 
     private static void ObserveMetrics(IServiceProvider provider, LoopMaintenance maintenance)

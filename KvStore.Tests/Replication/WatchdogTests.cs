@@ -59,6 +59,28 @@ public sealed class WatchdogTests : IDisposable
         await WaitForRecoveryAsync(watchdog);
     }
 
+    [Theory]
+    [InlineData(2, 10)]
+    [InlineData(2_000, 40)]
+    public void The_loop_gets_time_for_all_the_fsyncs_of_one_write_to_a_slow_disk(double syncMs, int limitSeconds)
+    {
+        using var threads = new SocketThreads(isEnabled: false);
+        using var watchdog = new Watchdog(
+            "leader", threads, _ => { }, reason => _exitReason = reason, _time, NullLogger.Instance)
+        {
+            GetSyncMs = () => syncMs,
+        };
+        watchdog.Start();
+
+        watchdog.Loop.BeginWork();
+        Tick(limitSeconds);
+
+        Assert.Null(_exitReason);
+        Assert.EndsWith($"lasts for {limitSeconds} s.", watchdog.Problem, StringComparison.Ordinal);
+        Tick(seconds: 1);
+        Assert.NotNull(_exitReason);
+    }
+
     [LinuxFact("socket threads")]
     public async Task A_stuck_socket_thread_is_reported_long_before_the_process_exits()
     {

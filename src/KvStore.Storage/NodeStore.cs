@@ -9,6 +9,12 @@ namespace KvStore.Storage;
 /// </remarks>
 public sealed class NodeStore : IDisposable
 {
+    /// <summary>
+    /// How many fsyncs in a row one write to the disk may need, with some margin. Most need one. On RocksDB, up to
+    /// five were measured for a write that starts a new WAL file, and twelve for an ingestion of SST files.
+    /// </summary>
+    public const int MaxSyncsPerWrite = 20;
+
     /// <summary>The size of the cache unless a caller chooses one.</summary>
     public const long DefaultCacheBytes = 256 << 20;
 

@@ -29,6 +29,7 @@ internal sealed class SlowDiskBenchmark(IAnsiConsole console, BenchSettings sett
         new("leader-1000", "the leader's take 1 s", node => node == 0 ? 1_000 : 0),
         new("hang", "the leader's disk hangs", node => node == 0 ? HangMs : 0),
         new("shared", "all take 2 s", _ => 2_000),
+        new("shared-load", "all take 2 s, under a bulk load", _ => 2_000) { HasLoad = true },
         new("double", "the leader's take 100 ms, the others' 50", node => node == 0 ? 100 : 50),
         new("stall", "one of the leader's a minute takes 1 s", _ => 0) { HasStalls = true },
         new("load", "none, but a bulk load on busy cores", _ => 0) { HasLoad = true },

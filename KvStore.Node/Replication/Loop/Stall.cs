@@ -18,6 +18,8 @@ internal sealed class Stall(int limitSeconds, ThreadSample? first)
     /// <summary>The duration so far. It counts samples, which leaves out a pause of the whole process.</summary>
     public int Seconds { get; private set; }
 
+    public int LimitSeconds => limitSeconds;
+
     /// <summary>Whether the process must exit.</summary>
     public bool IsFatal => UnstarvedSeconds >= limitSeconds;
 

@@ -1,4 +1,5 @@
 using KvStore.Node.Telemetry;
+using KvStore.Storage;
 using KvStore.Transport;
 
 namespace KvStore.Node.Replication;
@@ -37,6 +38,9 @@ internal sealed class Watchdog(
 
     /// <summary>A message for the operator while a thread is stalled; otherwise null. Thread-safe.</summary>
     public string? Problem => _problem;
+
+    /// <summary>Returns how long the node's fsyncs have recently taken, in milliseconds.</summary>
+    public Func<double> GetSyncMs { get; init; } = static () => 0;
 
     public void Start()
     {
@@ -91,6 +95,9 @@ internal sealed class Watchdog(
     private bool CheckThreads()
     {
         Array.ForEach(_probes, static probe => probe.SendUnlessPending());
+
+        // A disk that is only slow has not hung. On shared storage, all nodes would exit together.
+        Loop.LimitSeconds = Math.Max(LoopLimitSeconds, (int)(NodeStore.MaxSyncsPerWrite * GetSyncMs() / 1_000));
         List<WatchedThread> threads = [Loop, .. _probes.Select(probe => probe.Thread)];
         threads.ForEach(static thread => thread.Check());
         if (threads.Find(static thread => thread.Stall?.IsFatal == true) is { } stuck)
@@ -127,7 +134,7 @@ internal sealed class Watchdog(
         var leadership = thread == Loop ? "" : "Its clients get no replies, so the node avoids leadership. ";
         return thread.Stall!.Cause == StallCause.Starved
             ? $"{leadership}Give the node more CPU time, or reduce the load on its machine."
-            : $"{leadership}The node exits if this lasts for {thread.LimitSeconds} s.";
+            : $"{leadership}The node exits if this lasts for {thread.Stall.LimitSeconds} s.";
     }
 
     // Waits in a socket thread's queue like any other work, so that requests pay nothing for being watched.

@@ -10,7 +10,8 @@ internal sealed class WatchedThread(int limitSeconds)
     private volatile int _transitions; // Odd while a unit of work is pending.
     private int _stalledTransitions; // The value to which Stall refers.
 
-    public int LimitSeconds => limitSeconds;
+    /// <summary>The limit for the next stall.</summary>
+    public int LimitSeconds { get; set; } = limitSeconds;
 
     /// <summary>Whether a unit of work has begun and not ended.</summary>
     public bool HasPendingWork => IsPending(_transitions);
@@ -41,7 +42,7 @@ internal sealed class WatchedThread(int limitSeconds)
         }
         else
         {
-            Stall = new Stall(limitSeconds, _sampler?.Invoke());
+            Stall = new Stall(LimitSeconds, _sampler?.Invoke());
             _stalledTransitions = transitions;
         }
     }

@@ -63,7 +63,7 @@ internal static class MachineFaults
         return $"{fault.Victim.Name} loses its disk and is down";
     }
 
-    // A node exits if an fsync takes 10 s, which other faults simulate.
+    // A node can exit if an fsync takes 10 s, which other faults simulate.
     public static string SlowDownSyncs(FaultContext fault)
     {
         var syncTime = TimeSpan.FromSeconds(fault.Random.Pick(0.3, 1, 2, 5, 8));

@@ -139,13 +139,12 @@ internal sealed class Applier(
     private void EndApply()
     {
         var startedAt = clock.Elapsed;
-        var isIngested = state.EndApply();
-        if (isIngested)
+        var syncCount = state.EndApply();
+        if (syncCount > 0)
         {
-            // An ingestion blocks the loop for two fsyncs, which can take a busy leader longer than its log's.
+            // An ingestion blocks the loop for several fsyncs, which can take longer than the log's.
             var now = clock.Elapsed;
-            disk.Record((now - startedAt) / 2, now - ((now - startedAt) / 2));
-            disk.Record((now - startedAt) / 2, now);
+            disk.Record((now - startedAt) / syncCount, now);
         }
 
         raft.AppliedTo(state.AppliedIndex);

@@ -65,7 +65,9 @@ public sealed class LeadershipRuleTests
     [InlineData(2_000, 2, HungDisk)]
     [InlineData(2_000, 1_000, null)]
     [InlineData(8_000, 2_000, null)]
-    [InlineData(8_000, 1_000, HungDisk)]
+    [InlineData(24_000, 2_000, null)] // An ingestion on shared storage.
+    [InlineData(8_000, 200, HungDisk)]
+    [InlineData(21_000, 1_000, HungDisk)]
     public void A_follower_gives_up_on_a_waiting_leader_only_if_its_own_disk_is_clearly_faster(
         double waitMs, double followerMs, LeaderChangeReason? reason) =>
         Assert.Equal(reason, LeadershipRule.CompareWaiting("leader", waitMs, "follower2", followerMs)?.Reason);
@@ -82,8 +84,34 @@ public sealed class LeadershipRuleTests
     {
         var leader = Leader with { Impairment = Enum.Parse<Impairment>(impairment) };
 
-        Assert.Equal(reason, Compare(leader, Follower with { IsCaughtUp = false })?.Reason);
+        Assert.Equal(reason, Compare(leader, Follower with { MissingEntries = 1 })?.Reason);
     }
+
+    // No follower ever catches up with a busy leader whose disk is slow, until a transfer holds the writes back.
+    [Fact]
+    public void An_impairment_does_not_keep_a_leader_from_yielding_for_its_slow_disk()
+    {
+        var leader = Leader with { Impairment = Impairment.Damaged, SyncMs = 2_000 };
+
+        Assert.Equal(SlowDisk, Compare(leader, Follower with { MissingEntries = 50 })?.Reason);
+    }
+
+    [Theory]
+    [InlineData(true, 2, PoorQuorum)]
+    [InlineData(false, 2, null)]
+    [InlineData(true, 200, null)] // It would have to yield again for its disk.
+    public void A_leader_that_needs_a_full_follower_yields_to_a_node_that_does_not(
+        bool hasSpace, double syncMs, LeaderChangeReason? reason)
+    {
+        var follower = Follower with { HasQuorumWithSpace = hasSpace, SyncMs = syncMs };
+
+        Assert.Equal(reason, Compare(Leader with { HasQuorumWithSpace = false }, follower)?.Reason);
+    }
+
+    [Fact]
+    public void A_quorum_with_space_is_of_no_use_to_a_full_node() => Assert.Null(Compare(
+        Leader with { Impairment = Impairment.Full, HasQuorumWithSpace = false },
+        Follower with { Impairment = Impairment.Full }));
 
     [Fact]
     public void A_faster_disk_does_not_make_up_for_an_impairment() =>
@@ -106,7 +134,7 @@ public sealed class LeadershipRuleTests
     [Fact]
     public void The_preferred_leader_does_not_return_while_it_is_less_fit_in_another_way()
     {
-        Assert.Null(Compare(Leader, PreferredFollower with { IsCaughtUp = false }));
+        Assert.Null(Compare(Leader, PreferredFollower with { MissingEntries = 1 }));
         Assert.Null(Compare(Leader, PreferredFollower with { ReachedCount = 4 }));
         Assert.Null(Compare(Leader, PreferredFollower with { QuorumSyncMs = None }));
         Assert.Null(Compare(Leader, PreferredFollower with { Impairment = Impairment.Full }));
@@ -134,7 +162,8 @@ public sealed class LeadershipRuleTests
             PreferredFollower with { FailureCount = 1 },
             PreferredFollower with { SyncMs = 200 },
             PreferredFollower with { Impairment = Impairment.Backlog },
-            PreferredFollower with { IsCaughtUp = false },
+            Follower with { MissingEntries = 1 },
+            PreferredFollower with { MissingEntries = 200 },
         ];
 
         for (var i = 0; i < bestFirst.Count; i++)

@@ -95,6 +95,7 @@ public sealed class RaftNode
         }
 
         _hasTicked = true;
+        _state.Now = now;
         if (_state.WasProcessPaused)
         {
             // The driver may read what has arrived in the meantime only after this step.
@@ -102,9 +103,13 @@ public sealed class RaftNode
             _timer.OnProcessPause(elapsed);
             _election.OnProcessPause(elapsed);
             _state.Leader?.Transfer.OnProcessPause();
+            foreach (var peer in _state.Roster.All)
+            {
+                // Even without a pause, two steps can be a heartbeat interval apart.
+                _snapshots.ExtendTimeout(peer, elapsed - _state.Timeouts.Heartbeat);
+            }
         }
 
-        _state.Now = now;
         _state.WallClockMs = wallClockMs;
         _state.Clock.ObserveWallClock(wallClockMs, now);
         _state.Output.UpdateHeartbeatTimes();
@@ -216,6 +221,7 @@ public sealed class RaftNode
     {
         CheckAcceptsInput();
         peer.LastContactAt = _state.Now;
+        _snapshots.ExtendTimeout(peer, _state.Timeouts.DiskWaitInterval);
         if (_state.Follower?.Leader == peer && _state.HasActiveLeader)
         {
             _timer.OnLeaderContact(hasMajority: true);

@@ -24,8 +24,13 @@ internal sealed record Fitness(
     /// <summary>How long a write waits for disks if this node leads. They all sync in parallel.</summary>
     public double WriteMs => Math.Max(SyncMs, QuorumSyncMs);
 
-    /// <summary>Whether it has every entry that the leader had at its previous heartbeat.</summary>
-    public bool IsCaughtUp { get; init; } = true;
+    /// <summary>How many entries it lacks; 0 if it has all that the leader had at its previous heartbeat.</summary>
+    public long MissingEntries { get; init; }
+
+    public bool IsCaughtUp => MissingEntries == 0;
+
+    /// <summary>Whether it reaches a quorum even if the full voters are among those it reaches (Rule 19).</summary>
+    public bool HasQuorumWithSpace { get; init; } = true;
 
     /// <summary>Whether it is the preferred leader, and reaches a majority.</summary>
     public bool IsPreferred { get; init; }

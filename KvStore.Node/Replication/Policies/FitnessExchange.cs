@@ -12,7 +12,8 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
     private readonly RaftStatus _raft = raftNode.Status;
     private readonly Dictionary<string, (FitnessReport Report, TimeSpan ReceivedAt)> _received = [];
     private volatile (string To, FitnessReport Report)[] _sent = [];
-    private long _sentTerm;
+    private (long Term, string? LeaderId) _sentUnder;
+    private TimeSpan _blockedTime; // By how much the loop has been late for its reports, in total.
 
     /// <summary>When the next reports are due, in monotonic time.</summary>
     public TimeSpan NextTimer { get; private set; }
@@ -22,13 +23,19 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
 
     private int RequiredFollowers => Math.Max(_raft.LatestSettings?.WriteQuorum ?? 0, _raft.Quorums.Commit);
 
-    /// <summary>Sends the reports at intervals, and before the first fsync of a new term.</summary>
+    private int RequiredReach => Math.Max(RequiredFollowers, _raft.Quorums.Election - 1);
+
+    // The clock by which reports age. It stops while the loop is blocked, because newer ones may be waiting for it.
+    private TimeSpan RunningTime => (_raft.Now < NextTimer ? _raft.Now : NextTimer) - _blockedTime;
+
+    /// <summary>Sends the reports at intervals, and before the first fsync under a new term or leader.</summary>
     public void SendIfDue()
     {
-        if (_raft.Now >= NextTimer || _raft.Term != _sentTerm)
+        if (_raft.Now >= NextTimer || (_raft.Term, _raft.LeaderId) != _sentUnder)
         {
+            _blockedTime = _raft.Now - RunningTime;
             NextTimer = _raft.Now + RaftTimeouts.FitnessInterval;
-            _sentTerm = _raft.Term;
+            _sentUnder = (_raft.Term, _raft.LeaderId);
             SendReports();
         }
     }
@@ -50,7 +57,7 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
             return;
         }
 
-        _received[from] = (report, _raft.Now);
+        _received[from] = (report, RunningTime);
         if (report is { DiskWaitMs: > 0, IsReceiverActive: true } && report.Term == _raft.Term)
         {
             raftNode.KeepAlive(peer);
@@ -65,27 +72,43 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
     /// <param name="own">This node's fitness, from which that of a peer without reports is guessed.</param>
     public Fitness GetFitness(Peer peer, Fitness own)
     {
+        // No node's write time is shorter than the quorum time of one that reaches every voter.
+        var reachesAll = own.ReachedCount == _raft.Peers.Count(other => other.Role != MemberRole.Learner);
+        var bestQuorumMs = reachesAll ? own.QuorumSyncMs : 0;
         if (ExchangesReports(peer) && _received.GetValueOrDefault(peer.Id).Report is { } last)
         {
-            var quorumSyncMs = last.QuorumSyncMs ?? double.PositiveInfinity;
-            return new Fitness(peer.Id, Impairment.None, GetSyncMs(last), quorumSyncMs, last.ReachedCount);
+            var quorumSyncMs = Math.Max(last.QuorumSyncMs ?? double.PositiveInfinity, bestQuorumMs);
+            return CreateFitness(peer.Id, GetSyncMs(last), quorumSyncMs, last.ReachedCount);
         }
 
         var activeCount = _raft.Followers.Count(follower => follower.IsVoter && _raft.IsActive(follower.Peer));
         var couldHaveQuorum = activeCount >= RequiredFollowers;
-        return own with { NodeId = peer.Id, QuorumSyncMs = couldHaveQuorum ? 0 : double.PositiveInfinity };
+        return own with { NodeId = peer.Id, QuorumSyncMs = couldHaveQuorum ? bestQuorumMs : double.PositiveInfinity };
     }
 
     /// <summary>Returns this node's times, and the number of voters that it reaches.</summary>
     public Fitness MeasureOwnFitness()
     {
         var syncsMs = _raft.Peers.Select(FindSyncMsIfReached).OfType<double>().Order().ToList();
-        var hasQuorum = syncsMs.Count >= Math.Max(RequiredFollowers, _raft.Quorums.Election - 1);
+        var hasQuorum = syncsMs.Count >= RequiredReach;
         var quorumSyncMs = hasQuorum ? syncsMs.ElementAtOrDefault(RequiredFollowers - 1) : double.PositiveInfinity;
-        return new Fitness(options.NodeId, Impairment.None, disk.SyncMs, quorumSyncMs, syncsMs.Count);
+        return CreateFitness(options.NodeId, disk.SyncMs, quorumSyncMs, syncsMs.Count);
     }
 
     private static double GetSyncMs(FitnessReport report) => Math.Max(report.SyncMs, report.DiskWaitMs);
+
+    private Fitness CreateFitness(string nodeId, double syncMs, double quorumSyncMs, int reachedCount)
+    {
+        var fullCount = _raft.Followers.Count(
+            follower => QuorumHeadroom.IsFull(follower) && IsCounted(follower.Peer));
+        return new Fitness(nodeId, Impairment.None, syncMs, quorumSyncMs, reachedCount)
+        {
+            HasQuorumWithSpace = double.IsFinite(quorumSyncMs) && reachedCount - fullCount >= RequiredReach,
+        };
+
+        // A report does not say which nodes its sender reaches.
+        bool IsCounted(Peer peer) => nodeId != options.NodeId || FindSyncMsIfReached(peer) is not null;
+    }
 
     private void SendReports()
     {
@@ -100,7 +123,7 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
         [
             .. from peer in _raft.Peers
                where ExchangesReports(peer)
-               select (peer.Id, report with { IsReceiverActive = FindRecent(peer) is not null }),
+               select (peer.Id, report with { IsReceiverActive = IsActive(peer) }),
         ];
         Array.ForEach(_sent, sent => network.Send(sent.To, sent.Report));
     }
@@ -125,17 +148,20 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
         }
     }
 
+    // A node that has just started may have to wait for its disk before the first reports arrive.
+    private bool IsActive(Peer peer) =>
+        _received.ContainsKey(peer.Id) ? FindRecent(peer) is not null : _raft.IsActive(peer);
+
     private FitnessReport? FindRecent(Peer peer) =>
-        _received.TryGetValue(peer.Id, out var last) && _raft.Now - last.ReceivedAt < options.Timeouts.Yield
+        _received.TryGetValue(peer.Id, out var last) && RunningTime - last.ReceivedAt < options.Timeouts.Yield
             ? last.Report
             : null;
 
     private double? FindSyncMsIfReached(Peer peer)
     {
-        // A paused follower, or one that is getting a snapshot or has a backlog, lacks entries under any leader.
+        // A paused follower, or one that has a backlog, lacks entries under any leader.
         var follower = _raft.Followers.FirstOrDefault(follower => follower.Peer == peer);
-        var losesEntries = follower
-            is { LacksLostEntries: true, IsPaused: false, Peer.SnapshotIndex: 0, LastResponse.IsApplyBehind: false };
+        var losesEntries = follower is { IsBehindAfterLoss: true, IsPaused: false, LastResponse.IsApplyBehind: false };
         if (!peer.IsConnected || peer.Role == MemberRole.Learner || losesEntries)
         {
             return null;
@@ -147,9 +173,8 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
         }
 
         // Only its leader knows anything about a node of an earlier release.
-        var isPoor = follower is not null
-            && (!_raft.IsActive(peer) || follower.LastResponse is { Health.IsUnfitToLead: true });
-        return isPoor ? null : 0;
+        var syncMs = follower is { LastResponse.Health.IsUnfitToLead: true } ? RaftTimeouts.Min.TotalMilliseconds : 0;
+        return follower is null || _raft.IsActive(peer) ? syncMs : null;
     }
 
     private bool ExchangesReports(Peer peer) => Math.Min(options.Format, peer.Format) >= FormatVersions.FitnessReports;

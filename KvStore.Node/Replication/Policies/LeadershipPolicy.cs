@@ -127,19 +127,18 @@ internal sealed class LeadershipPolicy(
     {
         // A full leader needs a successor with ample space, or nodes that fill up together would take turns.
         var hasSpace = leader.Impairment == Impairment.Full
-            ? quota.Followers.CanWriteWithoutLeader && quota.Followers.HasAmpleHeadroom(follower)
+            ? quota.ShouldTransferLeadership && quota.Followers.HasAmpleHeadroom(follower)
             : !QuorumHeadroom.IsFull(follower);
         var response = follower.LastResponse!;
         return exchange.GetFitness(follower.Peer, leader) with
         {
-            NodeId = follower.Peer.Id,
             Impairment = response.IsStopping ? Impairment.Stopping
                 : response.IsDamaged ? Impairment.Damaged
                 : response.Health.IsUnfitToLead ? Impairment.Stalled
                 : !hasSpace ? Impairment.Full
                 : response.IsApplyBehind ? Impairment.Backlog
                 : Impairment.None,
-            IsCaughtUp = _raft.IsKeepingUp(follower),
+            MissingEntries = _raft.IsKeepingUp(follower) ? 0 : _raft.LastIndex - follower.MatchIndex,
             IsPreferred = follower.Peer.Id == _raft.Settings?.PreferredLeader && response.HasActiveMajority,
             FailureCount = _raft.CountFailures(follower.Peer),
         };

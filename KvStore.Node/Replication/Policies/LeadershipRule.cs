@@ -1,3 +1,4 @@
+using KvStore.Storage;
 using static KvStore.Raft.LeaderChangeReason;
 
 namespace KvStore.Node.Replication;
@@ -27,11 +28,11 @@ internal static class LeadershipRule
             return null;
         }
 
-        if (follower.Impairment < leader.Impairment)
+        // Writes wait while a target catches up, which is no loss only if the leader cannot serve them anyway.
+        var isWorthTrying = follower.IsCaughtUp || leader.Impairment is Impairment.Stalled or Impairment.Stopping;
+        if (follower.Impairment < leader.Impairment && isWorthTrying)
         {
-            // Writes wait while a target catches up, which is no loss only if the leader cannot serve them anyway.
-            var isWorthTrying = follower.IsCaughtUp || leader.Impairment is Impairment.Stalled or Impairment.Stopping;
-            return isWorthTrying ? DescribeImpairment(leader) : null;
+            return DescribeImpairment(leader);
         }
 
         if (IsClearlySlower(leader.SyncMs, follower.WriteMs))
@@ -49,6 +50,13 @@ internal static class LeadershipRule
                 $"{follower.NodeId} reaches a quorum that syncs in {Ms(follower.WriteMs)} ms, {leader.NodeId} {own}");
         }
 
+        if (follower is { HasQuorumWithSpace: true, Impairment: < Impairment.Full }
+            && !leader.HasQuorumWithSpace
+            && !IsOutdone(follower, leader, Margin - 1))
+        {
+            return new(PoorQuorum, $"{follower.NodeId} reaches a quorum with free space, {leader.NodeId} none");
+        }
+
         // The smaller margin keeps a disk that is near the limit from leaving and returning in turn.
         var failsBack = follower is { IsPreferred: true, IsCaughtUp: true, Impairment: not Impairment.Backlog }
             && follower.ReachedCount >= leader.ReachedCount
@@ -62,7 +70,7 @@ internal static class LeadershipRule
     /// </summary>
     /// <param name="syncMs">The duration of an fsync that the follower has completed meanwhile.</param>
     public static LeaderChange? CompareWaiting(string leaderId, double waitMs, string followerId, double syncMs) =>
-        IsClearlySlower(waitMs, syncMs)
+        waitMs > NodeStore.MaxSyncsPerWrite * syncMs
             ? new(HungDisk, $"{followerId} synced in {Ms(syncMs)} ms while {leaderId} waited {Ms(waitMs)} for its disk")
             : null;
 
@@ -81,6 +89,7 @@ internal static class LeadershipRule
         !follower.IsCaughtUp,
         follower.Impairment,
         fitter.Any(other => IsOutdone(follower, other, Margin)),
+        follower.MissingEntries,
         follower.FailureCount,
         !follower.IsPreferred));
 

@@ -3,33 +3,37 @@ namespace KvStore.Node.Replication;
 /// <summary>Measures how long this node's fsyncs take (Rule 13). Used only on the replication loop.</summary>
 internal sealed class SyncMonitor
 {
-    private (TimeSpan StartedAt, double TotalMs, int Count) _period = (-RaftTimeouts.FitnessInterval, 0, 0);
+    private TimeSpan _periodStartedAt = -RaftTimeouts.FitnessInterval;
+    private (int Count, double TotalMs, double TotalSquares) _period;
     private double _previousAverageMs = double.PositiveInfinity;
     private TimeSpan _sampleNeededAfter = TimeSpan.MinValue;
 
-    /// <summary>The lower average of the last two periods, so that a single stall does not count.</summary>
-    public double SyncMs { get; private set; }
+    /// <summary>The lower average of the last two periods, which ignores a single stall. Thread-safe.</summary>
+    public double SyncMs { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
 
     /// <summary>The latest fsync.</summary>
     public (double DurationMs, TimeSpan EndedAt) Latest { get; private set; }
 
     /// <summary>Whether a faster disk could keep this node from leading.</summary>
-    public bool IsSlow => LeadershipRule.IsClearlySlower(SyncMs, fastMs: 0, LeadershipRule.Margin - 1);
-
-    private TimeSpan SyncTime => TimeSpan.FromMilliseconds(SyncMs);
+    public bool IsSlow => IsTooLong(SyncMs);
 
     /// <summary>Records an fsync that has just ended.</summary>
     public void Record(TimeSpan duration, TimeSpan now)
     {
         Latest = (duration.TotalMilliseconds, now);
         _period.TotalMs += duration.TotalMilliseconds;
+        _period.TotalSquares += duration.TotalMilliseconds * duration.TotalMilliseconds;
         _period.Count++;
-        if (now - _period.StartedAt >= RaftTimeouts.FitnessInterval)
+        var length = now - _periodStartedAt;
+        if (length >= RaftTimeouts.FitnessInterval)
         {
-            var averageMs = _period.TotalMs / _period.Count;
+            // On a throttled disk most fsyncs are fast, but most of the time passes in slow ones. So the second average
+            // weights each fsync by its share of the period.
+            var averageMs = Math.Max(_period.TotalMs / _period.Count, _period.TotalSquares / length.TotalMilliseconds);
             SyncMs = Math.Min(averageMs, _previousAverageMs);
             _previousAverageMs = averageMs;
-            _period = (now, TotalMs: 0, Count: 0);
+            _periodStartedAt = now;
+            _period = default;
         }
     }
 
@@ -37,9 +41,15 @@ internal sealed class SyncMonitor
     public void RequestSampleAfter(TimeSpan time) => _sampleNeededAfter = time;
 
     /// <summary>
-    /// Whether the node should sync although it has nothing to write. An idle node would otherwise never find out that
-    /// its disk has recovered. The slower the disk, the rarer that is, because each fsync blocks the loop.
+    /// Whether the node should sync although it has nothing to write. An idle node would otherwise never find out if
+    /// a slow fsync was the last or the first of many. The slower the disk, the rarer, because each blocks the loop.
     /// </summary>
-    public bool NeedsSample(TimeSpan now) => Latest.EndedAt < _sampleNeededAfter
-        || (IsSlow && now - Latest.EndedAt > RaftTimeouts.FitnessInterval + (LeadershipRule.Margin * SyncTime));
+    public bool NeedsSample(TimeSpan now)
+    {
+        var interval = RaftTimeouts.FitnessInterval + TimeSpan.FromMilliseconds(LeadershipRule.Margin * SyncMs);
+        return Latest.EndedAt < _sampleNeededAfter
+            || (IsTooLong(Math.Max(SyncMs, Latest.DurationMs)) && now - Latest.EndedAt > interval);
+    }
+
+    private static bool IsTooLong(double ms) => LeadershipRule.IsClearlySlower(ms, 0, LeadershipRule.Margin - 1);
 }

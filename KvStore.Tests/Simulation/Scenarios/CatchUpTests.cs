@@ -72,6 +72,7 @@ public sealed class CatchUpTests
         cluster.Wait(1);
         Assert.InRange(CountEntries(cluster.GetRaft(Follower)), 10 * retainedCount, 30 * retainedCount);
 
+        cluster.Write("leader"); // The entries that were applied last can be compacted only after another fsync.
         cluster.Wait(Limits.RetainedLogTime.TotalSeconds);
         Assert.InRange(CountEntries(cluster.GetRaft(Follower)), 1, 2 * retainedCount);
     }

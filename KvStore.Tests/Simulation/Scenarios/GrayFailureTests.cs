@@ -79,6 +79,55 @@ public sealed class GrayFailureTests
         cluster.WaitUntil(() => cluster.World.Leader?.Name == "leader");
     }
 
+    // Its writes commit, but they need follower1 for their write quorum.
+    [Fact]
+    public void A_leader_that_reaches_everyone_but_keeps_losing_snapshot_chunks_hands_over()
+    {
+        var cluster = new Scenario(
+            retainedLogBytes: 100,
+            configure: options => options with { WriteTimeout = TimeSpan.FromSeconds(5) },
+            nodeCount: 3);
+        cluster.Crash("follower1");
+        cluster.Write("leader", count: 20);
+        cluster.Wait(30);
+        cluster.World.Network.Filter = (from, _, message) => from != "leader" || message is not InstallSnapshot;
+
+        cluster.Start("follower1");
+        cluster.Wait(5);
+
+        cluster.AssertWritesResume();
+        Assert.Equal("follower2", cluster.Leader);
+    }
+
+    [Fact]
+    public void A_leader_hands_over_if_its_followers_make_up_for_each_loss_but_never_catch_up()
+    {
+        var cluster = new Scenario(
+            limits: new RaftLimits { MaxInflightBytes = 1, MaxMessageBytes = 1 },
+            configure: options => options with { WriteTimeout = TimeSpan.FromSeconds(5) },
+            nodeCount: 3);
+        var sentCount = 0;
+        var downUntil = TimeSpan.Zero;
+        cluster.World.Network.Filter = (from, to, message) =>
+        {
+            if ((from, to) != ("leader", "follower1") || message is not AppendEntries entries)
+            {
+                return true;
+            }
+
+            if (entries.Count > 0 && ++sentCount % 3 == 0)
+            {
+                downUntil = cluster.World.Time.Now + TimeSpan.FromSeconds(0.9);
+            }
+
+            return cluster.World.Time.Now >= downUntil;
+        };
+
+        cluster.Write("leader", count: 150);
+
+        Assert.Equal("follower2", cluster.Leader);
+    }
+
     [Fact]
     public void A_leader_whose_commits_were_late_only_while_its_followers_were_down_leads_on()
     {
@@ -265,7 +314,7 @@ public sealed class GrayFailureTests
         var cluster = new Scenario();
         var leader = cluster.World.GetMachine("leader");
         var syncCount = leader.Disk.SyncCount;
-        leader.DuringNextSync = () => leader.SyncTime = TimeSpan.FromSeconds(1.5); // After the fsync of the log.
+        leader.SyncTime = TimeSpan.FromSeconds(1.5);
         cluster.Submit("leader", new SimulatedCommand(
             3, [("a", KeyOperation.Put), ("b", KeyOperation.Put), ("c", KeyOperation.Put)]));
 

@@ -160,6 +160,20 @@ public sealed class QuotaScenarioTests
         Assert.Equal("leader", _cluster.Leader);
     }
 
+    [Fact]
+    public void A_leader_that_reaches_too_few_nodes_with_space_yields_to_one_that_reaches_enough()
+    {
+        var cluster = new Scenario(configure: options => options with { WriteTimeout = TimeSpan.FromSeconds(5) });
+        SetVolumes(cluster, Full, "follower1");
+
+        cluster.World.Network.BlockLink("leader", "follower4", isSilent: false);
+        cluster.World.Network.BlockLink("leader", "follower5", isSilent: false);
+
+        cluster.AssertWritesResume();
+        cluster.Wait(60);
+        Assert.Equal(2, cluster.GetRaft(cluster.Leader).Term);
+    }
+
     // Each attempt holds up the deletes that would make room.
     [Fact]
     public void A_full_leader_whose_transfers_fail_backs_off_but_keeps_trying()

@@ -33,7 +33,8 @@ public sealed class SlowDiskScenarioTests
         _cluster.Wait(30);
 
         Assert.All(_writes, write => Assert.True(write.Latency < Normal));
-        Assert.Equal(1, Term);
+        Assert.True(World.Time.Now - _writes[^1].EndedAt < 2 * Normal);
+        Assert.Equal((1, 0), (Term, _errorCount));
     }
 
     [Theory]
@@ -83,7 +84,166 @@ public sealed class SlowDiskScenarioTests
         _cluster.Wait(60);
 
         Assert.True(_writes[^1].Latency >= TimeSpan.FromSeconds(2));
+        Assert.True(World.Time.Now - _writes[^1].EndedAt < World.Options.WriteTimeout);
         Assert.Equal((1, 0), (Term, _errorCount));
+    }
+
+    // An ingestion blocks the loop before it has read the reports that have arrived.
+    [Theory]
+    [MemberData(nameof(Clusters))]
+    public void Ingestions_on_slow_shared_storage_cause_no_election(int nodeCount, double timeoutSeconds)
+    {
+        Start(nodeCount, timeoutSeconds);
+        World.Machines.ForEach(machine => machine.SyncTime = TimeSpan.FromSeconds(2));
+
+        for (var i = 1UL; i <= 60; i++)
+        {
+            _cluster.Submit("leader", new SimulatedCommand(
+                3 * i, [("a", KeyOperation.Put), ("b", KeyOperation.Put), ("c", KeyOperation.Put)]));
+            _cluster.Wait(2);
+        }
+
+        Assert.All(World.Machines, machine => Assert.Equal(1, machine.Replica!.Raft.Term));
+        Assert.Equal(0, World.Counts.Get(nameof(RaftEvent.LeadershipTransferStarted)));
+    }
+
+    [Fact]
+    public void One_lost_message_on_slow_shared_storage_changes_nothing()
+    {
+        Start(nodeCount: 3);
+        _cluster.ChangeSettings(settings => settings with { WriteQuorum = 2, IsWriteQuorumDefault = false });
+        World.Machines.ForEach(machine => machine.SyncTime = TimeSpan.FromSeconds(1));
+        _cluster.Write("leader", count: 50);
+        var sentCount = 0;
+
+        World.Network.Filter = (_, _, message) => message is not AppendEntries { Count: > 0 } || ++sentCount > 1;
+        _cluster.Write("leader", count: 300);
+
+        Assert.Equal(0, World.Counts.Get(nameof(RaftEvent.LeadershipTransferStarted)));
+    }
+
+    [Fact]
+    public void A_snapshot_does_not_start_over_while_its_receiver_waits_for_its_disk()
+    {
+        var cluster = new Scenario(retainedLogBytes: 100);
+        cluster.Crash("follower1");
+        cluster.Write("leader", count: 50);
+        cluster.World.GetMachine("follower1").SyncTime = TimeSpan.FromSeconds(5);
+
+        cluster.Start("follower1");
+        cluster.Wait(120);
+
+        Assert.Equal(cluster.LastIndexOf("leader"), cluster.LastIndexOf("follower1"));
+        Assert.Equal(1, cluster.World.Counts.Get(nameof(RaftEvent.SnapshotSendStarted)));
+    }
+
+    [Fact]
+    public void A_snapshot_that_has_lost_a_chunk_starts_over_even_if_the_disks_are_always_busy()
+    {
+        var timeouts = new RaftTimeouts(RaftTimeouts.Min);
+        var cluster = new Scenario(retainedLogBytes: 100, configure: options => options with { Timeouts = timeouts });
+        cluster.Crash("follower1");
+        cluster.Write("leader", count: 50);
+        cluster.World.Machines.ForEach(machine => machine.SyncTime = TimeSpan.FromSeconds(2));
+        cluster.World.Network.Filter = (_, _, message) => message is not InstallSnapshot;
+
+        cluster.Start("follower1");
+        cluster.Write("leader", count: 900);
+
+        Assert.InRange(cluster.World.Counts.Get(nameof(RaftEvent.SnapshotSendStarted)), 2, int.MaxValue);
+    }
+
+    [Fact]
+    public void A_transfer_that_allows_for_slow_disks_ends_as_soon_as_its_target_is_gone()
+    {
+        Start();
+        World.Network.Filter = (_, _, message) => message is not TimeoutNow;
+        var syncTime = TimeSpan.FromSeconds(2);
+        World.Leader!.Post(leader =>
+            leader.RaftNode.TransferLeadership("follower1", LeaderChange.Unknown, syncTime, syncTime));
+        _cluster.Wait(0.5);
+
+        _cluster.Crash("follower1");
+
+        Assert.True(_cluster.AssertWritesResume() <= 0.5);
+    }
+
+    // The shutdown does not wait for as long as this transfer takes.
+    [Fact]
+    public void On_slow_shared_storage_a_leader_that_exits_during_its_transfer_is_replaced()
+    {
+        Start(nodeCount: 3);
+        World.Machines.ForEach(machine => machine.SyncTime = TimeSpan.FromSeconds(2));
+        _cluster.Wait(10);
+
+        World.Leader!.BeginShutdown();
+        _cluster.Wait(3);
+        _cluster.Crash("leader");
+
+        _cluster.WaitUntil(() => World.Leader?.Replica!.Raft.State.Leader!.HasCommittedInTerm == true);
+    }
+
+    [Fact]
+    public void The_leader_stays_if_writes_stop_just_after_shared_storage_has_slowed_down()
+    {
+        for (var seconds = 0.5; seconds < 3; seconds += 0.1)
+        {
+            _isWriting = true;
+            Start(nodeCount: 3);
+            World.Machines.ForEach(machine => machine.SyncTime = TimeSpan.FromSeconds(0.2));
+            _cluster.Wait(seconds);
+
+            _isWriting = false;
+            _cluster.Wait(10);
+
+            Assert.Equal(1, Term);
+        }
+    }
+
+    [Fact]
+    public void A_throttled_disk_is_slow_although_most_of_its_fsyncs_are_fast()
+    {
+        var disk = new SyncMonitor();
+        var now = TimeSpan.Zero;
+
+        for (var i = 1; i <= 300; i++)
+        {
+            var duration = TimeSpan.FromMilliseconds(i % 100 == 0 ? 1_900 : 2);
+            now += duration;
+            disk.Record(duration, now);
+        }
+
+        Assert.InRange(disk.SyncMs, 1_500, 1_900);
+    }
+
+    [Theory]
+    [InlineData("follower1", 0.2)]
+    [InlineData("follower2", 1.9)]
+    public void During_an_upgrade_a_slow_follower_that_any_leader_needs_changes_nothing(string name, double seconds)
+    {
+        var cluster = new Scenario(
+            writeQuorum: 2,
+            configure: options => options with { WriteTimeout = TimeSpan.FromSeconds(5) },
+            nodeCount: 3,
+            prepare: world => world.GetMachine("follower2").Format = 6);
+        cluster.World.GetMachine(name).SyncTime = TimeSpan.FromSeconds(seconds);
+
+        cluster.Write("leader", count: 300);
+
+        Assert.Equal(0, cluster.World.Counts.Get(nameof(RaftEvent.LeadershipTransferStarted)));
+    }
+
+    [Fact]
+    public void One_fsync_that_counts_as_a_hang_costs_one_election_and_one_failback()
+    {
+        Start();
+        var leader = World.Leader!;
+
+        leader.SyncTime = TimeSpan.FromSeconds(3.5);
+        leader.DuringNextSync = () => leader.SyncTime = null;
+        _cluster.Wait(60);
+
+        Assert.Equal((3, LeaderChangeReason.Preferred), (Term, Change?.Reason));
     }
 
     [Theory]

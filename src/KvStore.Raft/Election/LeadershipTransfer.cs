@@ -53,7 +53,10 @@ internal sealed class LeadershipTransfer(RaftState state)
         }
 
         _deadline ??= state.Now + _catchUpTimeout;
-        if (_target.LastResponse is { IsStopping: true })
+
+        // A target that campaigns is in the next term, and owes this node no responses.
+        var isGone = _hasSentTimeoutNow ? !_target.Peer.IsConnected : !state.IsActive(_target.Peer);
+        if (isGone || _target.LastResponse is { IsStopping: true })
         {
             Abort(_target);
         }

@@ -63,4 +63,7 @@ public sealed class Peer
 
     /// <summary>When a snapshot chunk was last sent to the peer.</summary>
     internal TimeSpan LastChunkSentAt { get; set; }
+
+    /// <summary>For how much of the time since then this node or the peer is known to have been blocked.</summary>
+    internal TimeSpan BlockedSinceLastChunk { get; set; }
 }

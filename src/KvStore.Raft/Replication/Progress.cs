@@ -17,8 +17,8 @@ public sealed class Progress
     /// <summary>Whether the operator has paused replication to the follower.</summary>
     public bool IsPaused { get; internal set; }
 
-    /// <summary>Whether the follower has reported that entries were lost on the way, and still lacks them.</summary>
-    public bool LacksLostEntries => MatchIndex < LastLostIndex;
+    /// <summary>Whether entries or snapshot chunks were lost on the way, and the follower has not recovered.</summary>
+    public bool IsBehindAfterLoss => LatestLoss is not null;
 
     /// <summary>
     /// The highest index up to which the follower has persisted the leader's log. Never decreases for the same store.
@@ -49,8 +49,8 @@ public sealed class Progress
     /// <summary>Whether the store has lost acknowledged entries, which invalidates <see cref="MatchIndex"/>.</summary>
     internal bool IsStaleStore { get; set; }
 
-    /// <summary>The last entry that had been sent when the follower last reported a gap.</summary>
-    internal long LastLostIndex { get; set; }
+    /// <summary>When a loss was last noticed, and the leader's last index then; null after the recovery.</summary>
+    internal (TimeSpan At, long LastIndex)? LatestLoss { get; set; }
 
     /// <summary>The next entry to send. Greater than <see cref="MatchIndex"/> once the follower is probed.</summary>
     internal long NextIndex { get; set; }

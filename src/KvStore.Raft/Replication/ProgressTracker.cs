@@ -66,10 +66,20 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
         AdvanceVisible(follower, response);
         if (response.HasGap && peer.SnapshotIndex == 0)
         {
-            follower.LastLostIndex = follower.NextIndex - 1;
+            follower.LatestLoss = (state.Now, state.LastIndex);
             follower.Rewind();
         }
+        else if (follower.LatestLoss is var (lostAt, lastIndex) && HasRecovered(follower, lostAt, lastIndex))
+        {
+            follower.LatestLoss = null;
+        }
     }
+
+    // On a link that keeps failing, a follower can make up for each loss and still fall further behind.
+    private bool HasRecovered(Progress follower, TimeSpan lostAt, long lastIndex) => follower.Peer.SnapshotIndex > 0
+        ? follower.Peer.LastChunkSentAt - lostAt > state.Timeouts.Yield
+        : leader.IsKeepingUp(follower)
+            || (follower.MatchIndex >= lastIndex && state.Now - lostAt > state.Timeouts.Yield);
 
     private void CompleteProbe(Progress follower, AppendResponse response)
     {
@@ -93,7 +103,7 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
         }
 
         follower.IsProbed = true;
-        follower.LastLostIndex = 0;
+        follower.LatestLoss = null;
         follower.NextIndex = response.MatchIndex + 1;
         follower.CatchUpIndex = state.LastIndex;
         membership.UpdateVoters(leader.Followers);

@@ -7,8 +7,8 @@ namespace KvStore.Raft;
 /// </summary>
 internal sealed class SnapshotTransfer(RaftState state)
 {
-    // A transfer cannot resume, so the more it has sent, the longer it waits for a stalled receiver: up to a minute.
-    private const int MaxChunks = 56_000;
+    // A transfer cannot resume, so the more it has sent, the longer it waits for a stalled receiver.
+    private static readonly TimeSpan MaxTimeout = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan ExtraWaitPerChunk = TimeSpan.FromMilliseconds(1);
 
     private IncomingSnapshot? _incoming;
@@ -80,13 +80,19 @@ internal sealed class SnapshotTransfer(RaftState state)
     {
         foreach (var peer in state.Roster.All)
         {
-            var timeout = RaftState.ResponseTimeout + (ExtraWaitPerChunk * Math.Min(peer.LastChunkNumber, MaxChunks));
+            var extension = (ExtraWaitPerChunk * peer.LastChunkNumber) + peer.BlockedSinceLastChunk;
+            var timeout = TimeSpans.Min(RaftState.ResponseTimeout + extension, MaxTimeout);
             if (peer.SnapshotIndex > 0 && (state.IsDamaged || state.Now - peer.LastChunkSentAt > timeout))
             {
                 peer.SnapshotIndex = 0;
+                state.Leader?.FindFollower(peer.Id)?.LatestLoss = (state.Now, state.LastIndex);
             }
         }
     }
+
+    /// <summary>Notes a time in which this node or the receiver was blocked, which is no sign of a loss.</summary>
+    public void ExtendTimeout(Peer peer, TimeSpan duration) => peer.BlockedSinceLastChunk =
+        TimeSpans.Min(peer.BlockedSinceLastChunk + duration, state.Now - peer.LastChunkSentAt);
 
     /// <summary>Stores a chunk if it is the next one expected. The last chunk installs the snapshot.</summary>
     /// <returns>Whether the snapshot was installed.</returns>
@@ -143,6 +149,7 @@ internal sealed class SnapshotTransfer(RaftState state)
     {
         peer.LastChunkNumber = template.ChunkNumber;
         peer.LastChunkSentAt = state.Now;
+        peer.BlockedSinceLastChunk = TimeSpan.Zero;
         state.Output.SendChunk(peer, template);
     }
 

@@ -15,6 +15,9 @@ internal interface IStorageEngine : IStorageReader
     /// </summary>
     int MinBlobBytes => int.MaxValue;
 
+    /// <summary>The least number of fsyncs, one after another, that committing a sorted batch takes.</summary>
+    int SyncsPerIngestion => 2;
+
     /// <summary>Identifies the <see cref="Commit"/> in progress; 0 if there is none. Thread-safe.</summary>
     long PendingCommitNumber => 0;
 

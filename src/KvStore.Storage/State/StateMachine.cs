@@ -352,8 +352,8 @@ public sealed class StateMachine
     }
 
     /// <summary>Commits the batch that <see cref="BeginApply"/> started and advances the applied index.</summary>
-    /// <returns>Whether the rows were ingested as a file, which takes two fsyncs. Any other batch takes none.</returns>
-    public bool EndApply()
+    /// <returns>The least number of fsyncs that this took: none, unless the rows were ingested as a file.</returns>
+    public int EndApply()
     {
         var batch = _applying!;
         if (!batch.IsObsolete)
@@ -366,7 +366,7 @@ public sealed class StateMachine
 
         batch.Dispose();
         _applying = null;
-        return batch is { IsIngested: true, IsObsolete: false };
+        return batch is { IsIngested: true, IsObsolete: false } ? _engine.SyncsPerIngestion : 0;
     }
 
     /// <summary>

@@ -126,6 +126,8 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     public Task Closed => _database.Closed;
 
+    public int SyncsPerIngestion => 4; // The manifest, the file, its directory, and the manifest again.
+
     public long PendingCommitNumber => Volatile.Read(ref _pendingCommitNumber);
 
     public BulkLoad BulkLoad => _tuner.BulkLoad;

@@ -12,7 +12,7 @@ namespace KvStore.Node;
 /// </remarks>
 internal static class NodeHost
 {
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
     /// <summary>Runs a node until the process is asked to stop.</summary>
     /// <inheritdoc cref="NodeApplication.Build" path="/exception"/>
@@ -22,6 +22,7 @@ internal static class NodeHost
         using var stopping = new CancellationTokenSource();
         using var sigterm = PosixSignalRegistration.Create(PosixSignal.SIGTERM, _ => stopping.Cancel());
         using var sigint = PosixSignalRegistration.Create(PosixSignal.SIGINT, _ => stopping.Cancel());
+        using var sigquit = PosixSignalRegistration.Create(PosixSignal.SIGQUIT, _ => stopping.Cancel());
         await RunAsync(args, time, stopping.Token);
     }
 
@@ -36,7 +37,11 @@ internal static class NodeHost
             await using var node = NodeApplication.Build(args, AddLastingServices);
             supervisor = node.Services.GetRequiredService<StoreSupervisor>();
             await node.StartAsync(CancellationToken.None);
+            await Task.Run(ElectionWarmUp.Run, CancellationToken.None);
             mustReopen = await WaitForReopenAsync(supervisor, node.Lifetime.ApplicationStopping, stopping);
+
+            // Stopping closes the Redis connections and keeps the process busy, which would prolong the clients' pause.
+            await node.Services.GetServices<IHostedService>().OfType<NodeLifecycle>().Single().HandOverAsync();
             await node.StopAsync(CancellationToken.None);
             await Task.Yield(); // Disposing joins the replication loop's thread, and this might be that thread.
         }
@@ -44,6 +49,11 @@ internal static class NodeHost
         void AddLastingServices(IServiceCollection services)
         {
             services.AddSingleton(time);
+            if (!OperatingSystem.IsWindows()) // There, the process ends as soon as a handler of SIGTERM returns.
+            {
+                services.AddSingleton<IHostLifetime, SignalLifetime>();
+            }
+
             if (supervisor is not null)
             {
                 services.AddSingleton(supervisor);

@@ -20,6 +20,7 @@ internal sealed class NodeLifecycle(
     private static readonly TimeSpan LeadershipTransferTimeout = TimeSpan.FromSeconds(3);
 
     private Task _connecting = Task.CompletedTask;
+    private Task? _handingOver;
     private Task _disconnecting = Task.CompletedTask;
 
     public Task StartingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
@@ -34,15 +35,15 @@ internal sealed class NodeLifecycle(
     }
 
     /// <summary>
-    /// Begins the shutdown. A leader first transfers leadership while clients can still reach it, so that no write
-    /// fails because of the shutdown.
+    /// Makes a leader transfer leadership while clients can still reach it, so that no write fails because of the
+    /// shutdown that follows.
     /// </summary>
+    public Task HandOverAsync() => _handingOver ??= ResignAsync();
+
+    /// <summary>Begins the shutdown, with <see cref="HandOverAsync"/> unless that has been called.</summary>
     public async Task StoppingAsync(CancellationToken cancellationToken)
     {
-        if (await admin.ResignLeadershipAsync(LeadershipTransferTimeout))
-        {
-            await clients.WaitForWritesToStopAsync();
-        }
+        await HandOverAsync();
 
         // Both start here rather than in StopAsync, because the server stops only once all connections are closed.
         _ = clients.CloseAllAsync();
@@ -53,6 +54,14 @@ internal sealed class NodeLifecycle(
         await _disconnecting.WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    private async Task ResignAsync()
+    {
+        if (await admin.ResignLeadershipAsync(LeadershipTransferTimeout))
+        {
+            await clients.WaitForWritesToStopAsync();
+        }
+    }
 
     // The writes in flight need the peers to complete, so they are drained first.
     private async Task DisconnectAsync()

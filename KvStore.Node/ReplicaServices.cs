@@ -58,8 +58,11 @@ internal static class ReplicaServices
             provider.GetRequiredService<PeerNetwork>().CheckConnections,
             provider.GetRequiredService<Watchdog>().Loop,
             GetTime(provider)));
-        services.AddSingleton(provider =>
-            ActivatorUtilities.CreateInstance<DiskWaitReporter>(provider, options.Timeouts));
+        services.AddSingleton(provider => new KeepAliveThread(
+            provider.GetRequiredService<Replica>(),
+            provider.GetRequiredService<LoopSignal>(),
+            provider.GetRequiredService<PeerNetwork>().SendKeepAlives,
+            GetTime(provider)));
         services.AddSingleton<ReplicationLoop>();
         services.AddSingleton<ClientPause>();
         services.AddSingleton<LoopMaintenance>();
@@ -77,7 +80,7 @@ internal static class ReplicaServices
         _ = provider.GetRequiredService<NodeStore>();
         provider.GetRequiredService<Watchdog>().Start();
         provider.GetRequiredService<LoopThread>().Start();
-        provider.GetRequiredService<DiskWaitReporter>().Start();
+        provider.GetRequiredService<KeepAliveThread>().Start();
         var maintenance = provider.GetRequiredService<LoopMaintenance>();
         maintenance.Start();
         ObserveMetrics(provider, maintenance);

@@ -271,6 +271,7 @@ internal static class MessageCodec
             ClusterTimeMs = entries.ClusterTimeMs,
             VisibleIndexes = { entries.VisibleIndexes },
             LeaseRequestMs = entries.LeaseRequestMs,
+            LeaseDurationMs = entries.LeaseDurationMs,
             ArchivedIndex = entries.ArchivedIndex,
             BackupSnapshotTimeMs = entries.Health.BackupSnapshotTimeMs,
             ArchivedUntilMs = entries.Health.ArchivedUntilMs,
@@ -292,6 +293,7 @@ internal static class MessageCodec
             IsStopping = response.IsStopping,
             IsApplyBehind = response.IsApplyBehind,
             LeaseRequestMs = response.LeaseRequestMs,
+            LeaseDurationMs = response.LeaseDurationMs,
             HeadroomBytesPlusOne = response.Health.HeadroomBytes + 1 ?? 0,
             OverdraftBytes = response.Health.OverdraftBytes,
             BackupSnapshotTimeMs = response.Health.BackupSnapshotTimeMs,
@@ -324,6 +326,7 @@ internal static class MessageCodec
                 BackupSnapshotTimeMs: fields.BackupSnapshotTimeMs,
                 ArchivedUntilMs: fields.ArchivedUntilMs),
             LeaseRequestMs = fields.LeaseRequestMs,
+            LeaseDurationMs = fields.LeaseDurationMs,
         };
 
     private static AppendResponse FromProtobuf(AppendResponseFields fields) =>
@@ -349,5 +352,6 @@ internal static class MessageCodec
                 BackupSnapshotTimeMs: fields.BackupSnapshotTimeMs,
                 ArchivedUntilMs: fields.ArchivedUntilMs),
             LeaseRequestMs = fields.LeaseRequestMs,
+            LeaseDurationMs = fields.LeaseDurationMs,
         };
 }

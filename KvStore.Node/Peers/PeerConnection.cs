@@ -9,7 +9,7 @@ namespace KvStore.Node.Peers;
 /// A connection to a peer: one stream of <see cref="MessageCodec"/> frames in each direction. Messages are one-way; the
 /// connection does not match responses to requests.
 /// </summary>
-/// <remarks>The replication loop sends, and another thread while the loop waits for the disk.</remarks>
+/// <remarks>The replication loop sends, and another thread while the loop is held up.</remarks>
 /// <param name="onMessage">Called for each received message.</param>
 /// <param name="onWritable">
 /// Called when more data might be waiting for <see cref="SendBuffered"/>, such as after an asynchronous write.
@@ -24,7 +24,6 @@ internal sealed class PeerConnection(
     // A failed machine does not close its connections, and followers before format 8 send each other nothing.
     private static readonly TimeSpan KeepAliveInterval = TimeSpan.FromSeconds(2);
 
-    // Longer than the election timeout, because closing the connection to a silent leader restarts the election timer.
     private static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(20);
 
     private static readonly TimeSpan LargeBufferRetention = TimeSpan.FromSeconds(2);
@@ -39,8 +38,9 @@ internal sealed class PeerConnection(
     private volatile bool _isWriting;
     private long _lastSentAt = time.GetTimestamp();
     private long _lastLargeWriteAt;
+    private long _peerTerm;
     private long _lastReceivedAt = time.GetTimestamp();
-    private int _peerDiskWaitMs; // According to the last message.
+    private long _lastLoopMessageAt = time.GetTimestamp(); // Not counting what is sent for a loop that is held up.
 
     /// <summary>Returns whether this node has subscribers. Without any, published messages are not decoded.</summary>
     public Func<bool> HasSubscribers { get; init; } = static () => true;
@@ -56,6 +56,11 @@ internal sealed class PeerConnection(
 
     /// <summary>The timestamp at which the peer last sent anything, including a keep-alive. Thread-safe.</summary>
     public long LastReceivedAt => Volatile.Read(ref _lastReceivedAt);
+
+    /// <summary>The time since <see cref="LastReceivedAt"/>.</summary>
+    public TimeSpan Silence => time.GetElapsedTime(LastReceivedAt);
+
+    private static ReadOnlySpan<byte> KeepAliveFrame => [0, 0, 0, 0];
 
     /// <summary>Buffers a Raft message. If the buffer is full the message is dropped, and Raft retransmits.</summary>
     public void Send(Message message)
@@ -80,6 +85,17 @@ internal sealed class PeerConnection(
         {
             _pending.Write(publications.Span);
             _pendingPublicationBytes += publications.Length;
+        }
+    }
+
+    /// <summary>Transmits a keep-alive if nothing has been sent for a heartbeat interval.</summary>
+    public void SendKeepAlive()
+    {
+        using var scope = _sendGate.EnterScope();
+        if (!_isWriting && time.GetElapsedTime(_lastSentAt) > RaftTimeouts.Heartbeat)
+        {
+            _pending.Write(KeepAliveFrame);
+            SendBuffered();
         }
     }
 
@@ -128,9 +144,10 @@ internal sealed class PeerConnection(
         if (wasProcessPaused)
         {
             Volatile.Write(ref _lastReceivedAt, time.GetTimestamp());
+            Volatile.Write(ref _lastLoopMessageAt, _lastReceivedAt);
         }
 
-        if (time.GetElapsedTime(LastReceivedAt) > IdleTimeout || IsForeign())
+        if (Silence > IdleTimeout || IsForeign())
         {
             Abort();
         }
@@ -144,15 +161,23 @@ internal sealed class PeerConnection(
         using var scope = _sendGate.EnterScope();
         if (time.GetElapsedTime(_lastSentAt) > KeepAliveInterval && _pending.WrittenCount == 0)
         {
-            _pending.Write(new byte[sizeof(int)]); // A keep-alive is a frame of length 0.
+            _pending.Write(KeepAliveFrame);
         }
     }
 
     /// <summary>Aborts the connection if the peer's replication loop has sent nothing for some time.</summary>
     public void AbortIfSilentFor(TimeSpan duration)
     {
-        var diskWait = TimeSpan.FromMilliseconds(Volatile.Read(ref _peerDiskWaitMs));
-        if (time.GetElapsedTime(LastReceivedAt) + diskWait > duration)
+        if (time.GetElapsedTime(Volatile.Read(ref _lastLoopMessageAt)) > duration)
+        {
+            Abort();
+        }
+    }
+
+    /// <summary>Aborts the connection if the peer's messages on it show that it has not reached a term.</summary>
+    public void AbortIfBeforeTerm(long term)
+    {
+        if (Volatile.Read(ref _peerTerm) is > 0 and var peerTerm && peerTerm < term)
         {
             Abort();
         }
@@ -173,7 +198,12 @@ internal sealed class PeerConnection(
                 var unread = read.Buffer;
                 while (TryReadMessage(ref unread, out var message))
                 {
-                    Volatile.Write(ref _peerDiskWaitMs, message is FitnessReport report ? report.DiskWaitMs : 0);
+                    if (message is not (null or FitnessReport { DiskWaitMs: > 0 }))
+                    {
+                        Volatile.Write(ref _lastLoopMessageAt, _lastReceivedAt);
+                        Volatile.Write(ref _peerTerm, Math.Max(_peerTerm, message.Term));
+                    }
+
                     if (message is PublicationFragment fragment)
                     {
                         OnFragment(fragment);

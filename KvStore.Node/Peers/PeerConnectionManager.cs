@@ -30,10 +30,14 @@ internal sealed class PeerConnectionManager(
     public const string Protocol = "kvstore-raft/1";
 
     private readonly CancellationTokenSource _closing = new();
+    private TaskCompletionSource _disconnected = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long _isolatedUntil; // The TimeProvider timestamp at which the simulated partition ends.
 
     /// <inheritdoc cref="LoopSignal.Poller"/>
     public Poller? Poller => signal.Poller;
+
+    /// <summary>Completes when a peer next loses its connection.</summary>
+    public Task Disconnected => Volatile.Read(ref _disconnected).Task;
 
     /// <summary>Canceled by <see cref="CloseAsync"/>.</summary>
     public CancellationToken Closing => _closing.Token;
@@ -133,12 +137,14 @@ internal sealed class PeerConnectionManager(
         replica.SetConnected(peer.Id, true, peer.Format, peer.ConfiguredUrl);
     }
 
-    private static void Unregister(Replica replica, RemoteNode peer, PeerConnection connection)
+    private void Unregister(Replica replica, RemoteNode peer, PeerConnection connection)
     {
         if (peer.Connection == connection)
         {
             peer.Connection = null;
             replica.SetConnected(peer.Id, false);
+            var next = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            Interlocked.Exchange(ref _disconnected, next).SetResult();
         }
     }
 

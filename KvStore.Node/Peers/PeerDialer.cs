@@ -24,6 +24,7 @@ internal sealed class PeerDialer(
     ILogger<PeerConnectionManager> logger)
 {
     private static readonly TimeSpan ReconnectInterval = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan ConnectedInterval = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan HintConnectTimeout = TimeSpan.FromSeconds(1);
 
     // A node that is starting on a busy machine can take several seconds to respond.
@@ -45,9 +46,15 @@ internal sealed class PeerDialer(
                 }
             }
 
-            ips.SaveIfChanged();
             await changed.WaitAsync(ReconnectInterval, time, connections.Closing)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
+            ips.SaveIfChanged();
+            var disconnected = connections.Disconnected;
+            if (peers.Members.All(static peer => peer.Connection is not null))
+            {
+                await Task.WhenAny(changed, disconnected, Task.Delay(ConnectedInterval, time, connections.Closing))
+                    .ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            }
         }
 
         await Task.WhenAll(dials);

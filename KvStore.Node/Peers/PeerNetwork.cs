@@ -5,7 +5,7 @@ namespace KvStore.Node.Peers;
 /// <summary>Sends the replica's messages over the connections that the peers have at the moment.</summary>
 internal sealed class PeerNetwork(PeerDirectory peers) : IPeerNetwork
 {
-    // Longer than the time between a leader's heartbeats, and shorter than any election timeout.
+    // Longer than the time between the heartbeats of any release.
     private static readonly TimeSpan LeaderSilence = TimeSpan.FromSeconds(1.25);
 
     private string? _leaderId;
@@ -29,6 +29,17 @@ internal sealed class PeerNetwork(PeerDirectory peers) : IPeerNetwork
         }
     }
 
+    /// <summary>Shows the peers that miss a heartbeat that this process runs. Thread-safe.</summary>
+    public void SendKeepAlives()
+    {
+        foreach (var peer in peers.All)
+        {
+            peer.Connection?.SendKeepAlive();
+        }
+    }
+
+    public TimeSpan? GetSilence(string peer) => peers.Find(peer)?.Connection?.Silence;
+
     public void DisconnectPeers()
     {
         foreach (var peer in peers.All)
@@ -42,18 +53,21 @@ internal sealed class PeerNetwork(PeerDirectory peers) : IPeerNetwork
 
     /// <inheritdoc cref="PeerConnection.CheckKeepAlive"/>
     /// <param name="leaderId">Null while there is no leader.</param>
-    public void CheckConnections(bool wasProcessPaused, string? leaderId)
+    /// <param name="forcedTerm">That leader's term if its predecessor has not handed over; otherwise 0.</param>
+    public void CheckConnections(bool wasProcessPaused, string? leaderId, long forcedTerm = 0)
     {
         foreach (var peer in peers.All)
         {
             peer.Connection?.CheckKeepAlive(wasProcessPaused);
         }
 
-        // If a leader is replaced because it has fallen silent, the pub/sub messages that it has yet to deliver would
+        // If a leader is replaced without its knowledge, the pub/sub messages that it has yet to deliver would
         // arrive after those that their publishers send to its successor.
         if (leaderId is not null && _leaderId is not null && leaderId != _leaderId)
         {
-            peers.Find(_leaderId)?.Connection?.AbortIfSilentFor(LeaderSilence);
+            var previous = peers.Find(_leaderId)?.Connection;
+            previous?.AbortIfSilentFor(LeaderSilence);
+            previous?.AbortIfBeforeTerm(forcedTerm);
         }
 
         _leaderId = leaderId ?? _leaderId;

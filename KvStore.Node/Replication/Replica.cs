@@ -68,7 +68,11 @@ internal sealed class Replica
         Policies = new ReplicaPolicies(options, store, RaftNode, network, Alarms);
         var appender = new LogAppender(options, store, RaftNode, Commands.Blocked, _writes, Clock);
         Fences = new AttemptFences(Raft, Clock);
-        Recovery = new SessionRecovery(store, Raft, Fences, _reads, Clock, _inbox.RunOnWorker);
+        Failovers = new FailoverRecorder(options.NodeId, Raft, Clock, time);
+        Recovery = new SessionRecovery(store, Raft, Fences, _reads, Clock, _inbox.RunOnWorker)
+        {
+            OnRecoveredAfterFailover = Failovers.OnSessionRecovered,
+        };
         store.State.DefaultEviction = options.Eviction;
         Evictor = new Evictor(store.State, Raft, Commands, Executor, _scheduler, Quota, Clock, _inbox.RunOnWorker, log);
         _proposer = new Proposer(
@@ -153,6 +157,9 @@ internal sealed class Replica
 
     /// <summary>Finds the replies that a proxy has lost with a leader or a connection.</summary>
     public SessionRecovery Recovery { get; }
+
+    /// <summary>The steps of the last failover to this node.</summary>
+    public FailoverRecorder Failovers { get; }
 
     /// <summary>The decisions that Raft leaves to its driver.</summary>
     public ReplicaPolicies Policies { get; }
@@ -283,6 +290,11 @@ internal sealed class Replica
         }
 
         _inbox.DeliverMessages(RaftNode, Comparison, Policies.Fitness);
+        if (Raft.OverdueLeaderId is { } leaderId && _network.GetSilence(leaderId) is { } silence)
+        {
+            RaftNode.ObserveLeaderTraffic(Raft.Now - silence);
+        }
+
         Policies.BeforeReady();
         ProcessReady(RaftNode.Ready());
         PublishHealth();
@@ -416,6 +428,7 @@ internal sealed class Replica
         }
 
         CatchUp.Update();
+        Failovers.Update();
         PublishMembers();
         Sender.CloseFinishedSnapshots();
     }
@@ -427,6 +440,7 @@ internal sealed class Replica
             if (raftEvent is RaftEvent.BecameLeader elected)
             {
                 StatusPublisher.OnLeaderKnown(elected.Change);
+                Failovers.OnElected(elected);
                 OnElected?.Invoke(elected.Change.Reason);
             }
             else if (raftEvent is RaftEvent.LeaderDiscovered discovered)

@@ -22,6 +22,9 @@ internal interface IPeerNetwork
     /// <summary>Transmits the buffered messages, in one write per peer. Called before and after each fsync.</summary>
     void SendBuffered();
 
+    /// <summary>Returns the time since any bytes have arrived from a peer; null without a connection.</summary>
+    TimeSpan? GetSilence(string peer);
+
     /// <summary>Closes all peer connections, so that the peers need no timeout to notice a halted replica.</summary>
     void DisconnectPeers();
 

@@ -1,3 +1,5 @@
+using KvStore.Client;
+
 namespace KvStore.Node.Telemetry;
 
 /// <summary>
@@ -29,6 +31,32 @@ internal static class NodeTracing
         var endedAt = DateTimeOffset.UtcNow; // The clock of all other spans.
         using var span = Start(name, ActivityKind.Internal, parent, endedAt - duration);
         span?.SetTag("kvstore.version", index).SetEndTime(endedAt.UtcDateTime);
+    }
+
+    /// <summary>Records a failover that is over as a trace, with a span for each step.</summary>
+    /// <returns>The ID of the trace; null if it is not sampled.</returns>
+    public static string? RecordFailover(FailoverInfo failover)
+    {
+        using var root = StartDetached("failover", ActivityKind.Internal, parent: default, failover.StartedAt);
+        if (root is not { Recorded: true })
+        {
+            return null;
+        }
+
+        var at = failover.StartedAt;
+        foreach (var step in failover.Steps)
+        {
+            using var span = Start(step.Name, ActivityKind.Internal, root.Context, at);
+            at = at.AddSeconds(step.Seconds);
+            span?.SetEndTime(at);
+        }
+
+        root.SetTag("kvstore.leader", failover.Leader)
+            .SetTag("kvstore.term", failover.Term)
+            .SetTag("kvstore.reason", failover.Cause.Reason)
+            .SetTag("kvstore.recovered_sessions", failover.RecoveredSessions)
+            .SetEndTime(at);
+        return root.TraceId.ToString();
     }
 
     private static Activity? StartDetached(

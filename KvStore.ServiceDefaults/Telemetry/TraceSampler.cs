@@ -23,6 +23,7 @@ internal sealed class TraceSampler(double tracesPerSecond, TimeProvider time) : 
 {
     private const string IncomingRequest = "Microsoft.AspNetCore.Hosting.HttpRequestIn";
     private const string OutgoingRequest = "System.Net.Http.HttpRequestOut";
+    private const string Failover = "failover";
 
     // The stream between nodes is not traced as a request: each log entry carries the trace context of its write.
     private const string ReplicationStreamPath = "/replicate";
@@ -44,6 +45,7 @@ internal sealed class TraceSampler(double tracesPerSecond, TimeProvider time) : 
         var isSampled = samplingParameters.Name switch
         {
             IncomingRequest => true,
+            Failover => true, // It is rare, and most interesting under a load that uses up the limit.
             OutgoingRequest => false, // An outgoing request without a parent comes from a background loop.
             _ => TryAcquireToken(),
         };

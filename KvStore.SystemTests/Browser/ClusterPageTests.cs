@@ -52,6 +52,8 @@ public sealed class ClusterPageTests : BrowserTest
         await Expect(page.Locator(".events")).ToContainTextAsync("Two nodes claim leadership");
         await Expect(page.Locator(".events")).ToContainTextAsync("leader becomes leader again");
         await Expect(page.Locator(".leader-change")).ToContainTextAsync("because leader is the preferred leader");
+        await Expect(page.Locator(".last-failover")).ToContainTextAsync("because the connection to leader closed");
+        await Expect(page.Locator(".last-failover li")).ToHaveCountAsync(5);
         Assert.Empty(BrowserErrors);
     }
 

@@ -2,7 +2,7 @@ using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Failover;
 
-/// <summary>Six nodes with the chart's election timeout, whose leaders a test fails, and a proxy.</summary>
+/// <summary>Six nodes whose leaders a test fails, and a proxy.</summary>
 internal sealed class FailoverCluster(ITestOutputHelper output) : IAsyncDisposable
 {
     private ProcessNode? _proxy;
@@ -11,7 +11,7 @@ internal sealed class FailoverCluster(ITestOutputHelper output) : IAsyncDisposab
     {
         WriteQuorum = 3,
         Build = Environment.GetEnvironmentVariable("KVSTORE_FAILOVER_BUILD") ?? ProcessCluster.ThisBuild,
-        Settings = { ["ELECTION_TIMEOUT_MS"] = "2000", ["PREFERRED_LEADER"] = "none" },
+        Settings = { ["PREFERRED_LEADER"] = "none" },
     };
 
     public ProcessNode Proxy => _proxy ?? throw new InvalidOperationException("The cluster has not started.");

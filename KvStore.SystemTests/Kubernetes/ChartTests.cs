@@ -81,7 +81,7 @@ public sealed class ChartTests
         var chart = await RenderedChart.CreateAsync("{electionTimeoutMs: null}");
 
         var variables = chart.Nodes.Spec.Template.Spec.Containers.Single().Env;
-        Assert.Equal("2000", variables.Single(variable => variable.Name == "ELECTION_TIMEOUT_MS").Value);
+        Assert.DoesNotContain(variables, variable => variable.Name == "ELECTION_TIMEOUT_MS");
     }
 
     [Theory]
@@ -126,7 +126,7 @@ public sealed class ChartTests
         Assert.Equal(writeQuorum, options.WriteQuorum);
         Assert.Equal(0, options.MaxDelayMs);
         Assert.False(options.AllowFlush);
-        Assert.Equal(TimeSpan.FromSeconds(2), options.Timeouts.Election);
+        Assert.Equal(Raft.RaftTimeouts.Default, options.Timeouts);
         Assert.Equal("", options.PreferredLeader);
         Assert.Equal(2L << 30, options.CacheBytes);
         Assert.Equal(10L << 40, options.QuotaBytes);

@@ -1,4 +1,7 @@
 using System.Net;
+using KvStore.Client;
+using KvStore.Node.Replication;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Proxy;
 
@@ -57,5 +60,55 @@ public sealed class LeaderTrackerTests
         await test.TransferLeadershipAsync("follower1");
 
         await Eventually.IsTrueAsync("the leader to be given up", () => Task.FromResult(first!.HasVanished));
+    }
+
+    [Fact]
+    public async Task A_leader_that_still_answers_but_is_replaced_without_its_knowledge_has_vanished()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new() { Size = 3, Settings = { ["WRITE_QUORUM"] = "1" } });
+        await using var proxy = await cluster.StartProxyAsync();
+        var first = await proxy.Tracker.WaitForLeaderAsync(Timeout, default);
+
+        (await cluster.PostAdminAsync("/admin/cut/600")).AssertOk();
+
+        await Assert.ThrowsAsync<TaskCanceledException>(() => Task.Delay(Timeout, first!.Retired));
+        Assert.True(first!.HasVanished);
+    }
+
+    [Fact]
+    public async Task A_follower_holds_a_poll_until_it_is_elected()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new() { Size = 3, Settings = { ["WRITE_QUORUM"] = "1" } });
+        var successor = cluster["follower1"];
+        var client = new NodeClient(successor.Client) { StatusTimeout = Timeout };
+        var info = await client.GetInfoAsync(successor.Address, isLoadBalancer: false, default);
+        var firstVersion = info.Version;
+
+        // Without being held, the polls would be used up long before a transfer is due.
+        var transfer = cluster.TransferLeadershipAsync(successor);
+        for (var polls = 0; polls < Timeout / NodeInfo.MaxHoldTime && info.Role != "leader"; polls++)
+        {
+            info = await client.WatchInfoAsync(successor.Address, isLoadBalancer: false, info.Version, default);
+        }
+
+        await transfer;
+        Assert.Equal(("leader", false), (info.Role, info.IsForcedLeader));
+        Assert.NotEqual(firstVersion, info.Version);
+    }
+
+    [Fact]
+    public async Task An_election_is_news_for_the_polls_of_the_old_and_the_new_leader_only()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new() { Size = 3, Settings = { ["WRITE_QUORUM"] = "1" } });
+        await cluster.WaitForConvergenceAsync();
+        var news = cluster.Nodes.Select(node => node.Services.GetRequiredService<StatusPublisher>().Changed).ToList();
+
+        await cluster.TransferLeadershipAsync(cluster["follower1"]);
+
+        await Task.WhenAll(news[0], news[1]).WaitAsync(Timeout);
+        Assert.False(news[2].IsCompleted);
     }
 }

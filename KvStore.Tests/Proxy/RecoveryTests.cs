@@ -435,9 +435,12 @@ public sealed class RecoveryTests
         using var reader = await proxy.ConnectRedisAsync();
         using var writer = await proxy.ConnectRedisAsync();
         await Task.WhenAll(reader.ExecuteAsync("PING"), writer.ExecuteAsync("PING"));
+
+        // This delays the election, until which the isolated leader has to hand the requests back by itself.
+        (await cluster["follower2"].Client.PostAdminAsync("/admin/cut/2")).AssertOk();
         (await cluster.PostAdminAsync("/admin/cut/600")).AssertOk();
         var delete = proxy.Client.DeleteKeyAsync("missing");
-        var reads = cluster.Leader.Services.GetRequiredService<ReadExecutor>();
+        var reads = cluster.Leader.Services.GetRequiredService<Replica>().Reads;
         await Eventually.IsTrueAsync("the lease to lapse", () => Task.FromResult(!reads.HasLease));
 
         var replies = await Task.WhenAll(reader.ExecuteAsync("GET missing"), writer.ExecuteAsync("DEL missing"));

@@ -71,7 +71,7 @@ public sealed class NewLeaderTests
     [Fact]
     public void An_addition_is_put_off_instead_of_refused_while_no_follower_has_responded()
     {
-        RunStep(LeaderLease.GrantDuration);
+        RunStep(LeaderLease.GetGrantDuration(LeaderLease.MaxDuration));
 
         Assert.Equal(RefusalKind.Busy, _node.AddMember("g", "http://g")?.Kind);
     }
@@ -116,7 +116,7 @@ public sealed class NewLeaderTests
             }
         }
 
-        RunStep(LeaderLease.GrantDuration);
+        RunStep(LeaderLease.GetGrantDuration(LeaderLease.MaxDuration));
         Assert.Equal(2, _node.Status.CommitIndex);
     }
 

@@ -2,6 +2,8 @@ using System.Buffers;
 using System.IO.Pipelines;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Time.Testing;
 
 namespace KvStore.Tests.Transport;
 
@@ -13,16 +15,58 @@ public sealed class PeerSilenceTests
     {
         var pipe = new LoopbackPipe();
         var received = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        var connection = new PeerConnection(pipe, (_, _) => received.SetResult(), () => { }, TimeProvider.System);
+        var time = new FakeTimeProvider();
+        var connection = new PeerConnection(pipe, (_, _) => received.SetResult(), () => { }, time);
         var reading = connection.ReadAsync(CancellationToken.None);
         var frame = new ArrayBufferWriter<byte>();
         MessageCodec.Write(new FitnessReport(1, 1, 2, IsVoter: true) { DiskWaitMs = 3_600_001 }, frame);
+        time.Advance(TimeSpan.FromMilliseconds(3_600_001));
+        connection.SendKeepAlive();
         await pipe.Output.WriteAsync(frame.WrittenMemory);
         await received.Task.WaitAsync(Eventually.Deadline);
 
         connection.AbortIfSilentFor(TimeSpan.FromHours(1));
 
         await reading.WaitAsync(Eventually.Deadline);
+    }
+
+    [Fact]
+    public async Task The_connection_to_a_peer_that_has_missed_a_term_can_be_aborted_without_any_silence()
+    {
+        var received = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var connection = new PeerConnection(
+            new LoopbackPipe(), (_, _) => received.SetResult(), () => { }, new FakeTimeProvider());
+        var reading = connection.ReadAsync(CancellationToken.None);
+        connection.AbortIfBeforeTerm(2); // The peer's term is not known yet.
+        connection.Send(new TimeoutNow { Term = 1 });
+        connection.SendBuffered();
+        await received.Task.WaitAsync(Eventually.Deadline);
+
+        connection.AbortIfBeforeTerm(2);
+
+        await reading.WaitAsync(Eventually.Deadline);
+    }
+
+    [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
+    public async Task A_leader_whose_loop_is_stuck_sends_keep_alives()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new() { Size = 3, Settings = { ["WRITE_QUORUM"] = "1" } });
+        var follower = cluster["follower1"].Services;
+        var connection = follower.GetRequiredService<PeerDirectory>().Find("leader")!.Connection!;
+        var released = new TaskCompletionSource();
+        cluster.Leader.Services.GetRequiredService<Replica>().Post(_ => released.Task.Wait());
+        try
+        {
+            HashSet<long> arrivals = [];
+            await Eventually.IsTrueAsync(
+                "keep-alives", () => Task.FromResult(arrivals.Add(connection.LastReceivedAt) && arrivals.Count > 3));
+        }
+        finally
+        {
+            released.SetResult();
+        }
     }
 
     private sealed class LoopbackPipe : IDuplexPipe

@@ -11,6 +11,9 @@ public sealed class FailoverTimelineTests
 {
     private static readonly DateTimeOffset Start = new(2026, 1, 1, 0, 0, 0, TimeSpan.Zero);
 
+    private static readonly FailoverInfo FailoverToB =
+        new("b", Term: 2, InheritedIndex: 7, new("silent", ""), default, [], RecoveredSessions: 0, TraceId: null);
+
     private readonly FailoverTimeline _timeline = new();
     private int _elapsedSeconds;
 
@@ -60,6 +63,15 @@ public sealed class FailoverTimelineTests
             ["b becomes leader in term 2", "Two nodes claim leadership: a and b", "a rejoins as a follower of b"],
             Titles);
         Assert.DoesNotContain("write", _timeline.Events[1].Details, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void The_writes_of_a_stale_leader_are_counted_although_the_election_fell_between_two_polls()
+    {
+        Observe(Leader(1, 7), Follower("a", 1, 7), Follower("a", 1, 7));
+        Observe(Leader(1, 9), Leader(2, 8) with { LastFailover = FailoverToB }, Follower("b", 2, 8));
+
+        Assert.Contains("accepted 2 writes", _timeline.Events[1].Details, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -120,10 +132,11 @@ public sealed class FailoverTimelineTests
         Observe(Leader(1, 7), Follower("a", 1, 7), Follower("a", 1, 7));
         Observe(Leader(1, 9), Follower(null, 1, 7), Follower(null, 1, 7));
         Observe(Leader(1, 10), StubNodes.CreateStatus("candidate", null, 2, 7), Follower(null, 2, 7));
-        Observe(Leader(1, 11), Leader(2, 8), Follower("b", 2, 8));
+        Observe(Leader(1, 11), Leader(2, 8) with { LastFailover = FailoverToB }, Follower("b", 2, 8));
         Observe(Leader(1, 12), Leader(2, 8), Follower("b", 2, 8));
         Observe(Follower("b", 2, 8), Leader(2, 8), Follower("b", 2, 8));
-        Observe(Leader(3, 9), Leader(2, 8), Follower("a", 3, 9)); // b was polled before it stepped down.
+        var returned = Leader(3, 9) with { LeaderChange = new("preferred", "a is the preferred leader") };
+        Observe(returned, Leader(2, 8), Follower("a", 3, 9)); // b was polled before it stepped down.
         Observe(Leader(3, 9), Follower("a", 3, 9), Follower("a", 3, 9));
     }
 

@@ -61,15 +61,37 @@ public sealed class NodeClient(HttpMessageInvoker http)
     /// <param name="node">The node's address.</param>
     /// <param name="isLoadBalancer">True to close the connection, so that the next poll can reach another node.</param>
     /// <param name="cancellationToken">Cancels the request.</param>
-    public Task<NodeInfo> GetInfoAsync(Uri node, bool isLoadBalancer, CancellationToken cancellationToken)
+    public Task<NodeInfo> GetInfoAsync(Uri node, bool isLoadBalancer, CancellationToken cancellationToken) =>
+        WatchInfoAsync(node, isLoadBalancer, knownVersion: null, cancellationToken);
+
+    /// <summary>
+    /// Gets a node's role and log position once they are news, or else after <see cref="NodeInfo.MaxHoldTime"/>.
+    /// </summary>
+    /// <param name="node">The node's address.</param>
+    /// <param name="isLoadBalancer">True to close the connection, so that the next poll can reach another node.</param>
+    /// <param name="knownVersion">The <see cref="NodeInfo.Version"/> of the last response; null not to wait.</param>
+    /// <param name="cancellationToken">Cancels the request.</param>
+    public Task<NodeInfo> WatchInfoAsync(
+        Uri node, bool isLoadBalancer, string? knownVersion, CancellationToken cancellationToken)
     {
-        return SendAsync(CreatePoll(node, "/", isLoadBalancer), StatusTimeout, ReadAsync, cancellationToken);
+        var request = CreatePoll(node, "/", isLoadBalancer);
+        var timeout = StatusTimeout;
+        if (knownVersion is not null)
+        {
+            request.Headers.Add(NodeInfo.VersionHeaderName, knownVersion);
+            timeout += NodeInfo.MaxHoldTime;
+        }
+
+        return SendAsync(request, timeout, ReadAsync, cancellationToken);
 
         static async Task<NodeInfo?> ReadAsync(HttpResponseMessage response, CancellationToken token)
         {
             var info = await ClientJson.ReadAsync<NodeInfo>(response, token);
+            var headers = response.Headers.NonValidated;
+            info?.Version = headers.TryGetValues(NodeInfo.VersionHeaderName, out var version) ? $"{version}" : null;
+            info?.IsForcedLeader = headers.Contains(NodeInfo.ForcedHeaderName);
             info?.RedisListener = RedisListenerInfo.Parse(response.Headers);
-            info?.WriteTimeout = response.Headers.NonValidated.TryGetValues(NodeInfo.WriteTimeoutHeaderName, out var ms)
+            info?.WriteTimeout = headers.TryGetValues(NodeInfo.WriteTimeoutHeaderName, out var ms)
                 && uint.TryParse(ms.ToString(), CultureInfo.InvariantCulture, out var timeoutMs)
                     ? TimeSpan.FromMilliseconds(timeoutMs)
                     : null;

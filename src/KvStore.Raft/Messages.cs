@@ -153,6 +153,9 @@ public sealed record AppendEntries(
     /// <summary>Asks for a lease from this time on the leader's monotonic clock; 0 for no request (Rule 17).</summary>
     public long LeaseRequestMs { get; init; }
 
+    /// <summary>The length of that lease; 0 from a release before format 8, which counts on the longest.</summary>
+    public int LeaseDurationMs { get; init; }
+
     /// <summary>The leader's <see cref="RaftNode.Health"/>.</summary>
     [JsonIgnore]
     public NodeHealth Health { get; init; }
@@ -198,6 +201,9 @@ public sealed record AppendResponse(long MatchIndex, long VisibleIndex, IReadOnl
 
     /// <summary>The latest <see cref="AppendEntries.LeaseRequestMs"/> that the follower has granted.</summary>
     public long LeaseRequestMs { get; init; }
+
+    /// <summary>The length in that request; 0 from a release before format 8, which grants the longest.</summary>
+    public int LeaseDurationMs { get; init; }
 
     /// <summary>Whether the follower's store is damaged. This asks for a <see cref="RebuildGrant"/>.</summary>
     public bool IsDamaged { get; init; }

@@ -7,7 +7,11 @@ public abstract record RaftEvent
     public sealed record CampaignStarted(long Term) : RaftEvent;
 
     /// <summary>This node has won an election.</summary>
-    public sealed record BecameLeader(long Term, LeaderChange Change) : RaftEvent;
+    public sealed record BecameLeader(long Term, LeaderChange Change) : RaftEvent
+    {
+        /// <summary>When the previous leader was lost, and when the election began.</summary>
+        public ElectionTimes Times { get; init; }
+    }
 
     /// <summary>This node is no longer the leader, because it has seen a higher term.</summary>
     public sealed record SteppedDown(long NewTerm) : RaftEvent;

@@ -22,6 +22,9 @@ public sealed class RaftNode
     private static readonly MemberChangeRefusal NotLeader =
         new(RefusalKind.NotLeader, "Only the leader changes the membership, and this node is not the leader.");
 
+    // A longer time between two steps is a process pause.
+    private static readonly TimeSpan MaxStepInterval = TimeSpan.FromSeconds(2);
+
     private readonly RaftState _state;
     private readonly Membership _membership;
     private readonly SnapshotTransfer _snapshots;
@@ -74,7 +77,7 @@ public sealed class RaftNode
                 { IsCandidate: true } => _election.NextTimer,
                 _ => _preVoting.NextTimer,
             };
-            var latestTick = _state.Now + _state.Timeouts.Heartbeat;
+            var latestTick = _state.Now + (1.5 * RaftTimeouts.Heartbeat); // A heartbeat usually comes first.
             return TimeSpans.Min(TimeSpans.Min(roleTimer, _state.Visibility.NextTimer), latestTick);
         }
     }
@@ -86,12 +89,18 @@ public sealed class RaftNode
     {
         CheckAcceptsInput();
         var elapsed = now - _state.Now;
-        var maxStepInterval = 2 * _state.Timeouts.Heartbeat;
-        _state.WasProcessPaused = _hasTicked && elapsed > maxStepInterval;
+        _state.WasProcessPaused = _hasTicked && elapsed > MaxStepInterval;
+        var isLate = elapsed > 2 * RaftTimeouts.Heartbeat;
+        if (_state.WasProcessPaused || (isLate && _state.HasActiveLeader))
+        {
+            _timer.Postpone(elapsed);
+        }
+
         if (!_hasTicked)
         {
             // Grants are not persisted, and the previous process may have made one just before it exited.
-            _state.GrantedLease = new GrantedLease(HolderId: null, now + LeaderLease.GrantDuration);
+            var longestGrant = LeaderLease.GetGrantDuration(LeaderLease.MaxDuration);
+            _state.GrantedLease = new GrantedLease(HolderId: null, now + longestGrant);
         }
 
         _hasTicked = true;
@@ -99,14 +108,15 @@ public sealed class RaftNode
         if (_state.WasProcessPaused)
         {
             // The driver may read what has arrived in the meantime only after this step.
-            _state.BacklogEndsAt = now + maxStepInterval;
-            _timer.OnProcessPause(elapsed);
+            _state.BacklogEndsAt = now + MaxStepInterval;
             _election.OnProcessPause(elapsed);
             _state.Leader?.Transfer.OnProcessPause();
             foreach (var peer in _state.Roster.All)
             {
+                peer.LastContactAt += elapsed;
+
                 // Even without a pause, two steps can be a heartbeat interval apart.
-                _snapshots.ExtendTimeout(peer, elapsed - _state.Timeouts.Heartbeat);
+                _snapshots.ExtendTimeout(peer, elapsed - RaftTimeouts.Heartbeat);
             }
         }
 
@@ -201,6 +211,9 @@ public sealed class RaftNode
     /// <returns>The round number to pass to <see cref="RaftStatus.IsTermConfirmed"/>.</returns>
     public long ReadIndex() => _state.Leader!.ReadIndex();
 
+    /// <summary>Makes a leader send a heartbeat in this step, because reads need its lease to go on.</summary>
+    public void RenewLease() => _state.Leader?.RequestHeartbeat();
+
     /// <summary>
     /// Starts to transfer leadership (Rule 13), unless this node is not the leader or is already transferring it. The
     /// driver decides when and to whom, and proposes nothing meanwhile. An event reports the outcome.
@@ -221,11 +234,22 @@ public sealed class RaftNode
     {
         CheckAcceptsInput();
         peer.LastContactAt = _state.Now;
-        _snapshots.ExtendTimeout(peer, _state.Timeouts.DiskWaitInterval);
+        _snapshots.ExtendTimeout(peer, RaftTimeouts.Heartbeat);
         if (_state.Follower?.Leader == peer && _state.HasActiveLeader)
         {
             _timer.OnLeaderContact(hasMajority: true);
         }
+    }
+
+    /// <summary>
+    /// Restarts the election timeout because bytes have arrived from the leader, such as a part of a large message on a
+    /// slow link. They prove only that its process runs, so they count for just a few seconds after its last heartbeat.
+    /// </summary>
+    /// <param name="receivedAt">The monotonic time of their arrival.</param>
+    public void ObserveLeaderTraffic(TimeSpan receivedAt)
+    {
+        CheckAcceptsInput();
+        _timer.OnLeaderTraffic(receivedAt);
     }
 
     /// <summary>
@@ -251,10 +275,10 @@ public sealed class RaftNode
     }
 
     /// <summary>
-    /// Makes the followers treat this leader as absent for one election timeout (Rule 4). It leads on if they cannot
+    /// Makes the followers treat this leader as absent for a few seconds (Rule 4). It leads on if they cannot
     /// elect another. Unlike a transfer, this needs no follower to have the whole log. Does nothing on a follower.
     /// </summary>
-    public void InviteElection() => _state.Leader?.InvitesElectionUntil = _state.Now + _state.Timeouts.Election;
+    public void InviteElection() => _state.Leader?.InvitesElectionUntil = _state.Now + _state.Timeouts.Inactivity;
 
     /// <summary>Reports that the process is shutting down. The node neither seeks nor accepts leadership.</summary>
     public void MarkStopping()

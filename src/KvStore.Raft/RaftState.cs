@@ -46,7 +46,7 @@ internal sealed class RaftState(
     public bool IsCandidate { get; set; }
 
     /// <summary>
-    /// The time of the last message from a leader with a majority. Null if the leader has since lost its majority, its
+    /// When a leader with a majority was last heard from. Null if the leader has since lost its majority, its
     /// connection or its term.
     /// </summary>
     public TimeSpan? LastLeaderContactAt { get; set; }
@@ -127,7 +127,7 @@ internal sealed class RaftState(
     // The log of an upgraded cluster can start with configurations of formats that are long over.
     public int Format => Math.Max(Log.ConfigAt(LastIndex)?.Format ?? _initialFormat, FormatVersions.Oldest);
 
-    public bool HasActiveLeader => Leader?.HasMajority ?? (Now - LastLeaderContactAt < Timeouts.Election);
+    public bool HasActiveLeader => Leader?.HasMajority ?? (Now - LastLeaderContactAt < Follower?.ElectionTimeout);
 
     public bool IsRemoved => Roster.Status == MemberStatus.Removed;
 

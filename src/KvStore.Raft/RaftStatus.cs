@@ -34,6 +34,9 @@ public sealed class RaftStatus
     public string? ActiveLeaderId =>
         _state.Follower is not null && !_state.IsActive(_state.Follower.Leader) ? null : LeaderId;
 
+    /// <summary>The leader of this follower if its heartbeat is late; otherwise null.</summary>
+    public string? OverdueLeaderId => Now - _state.LastLeaderContactAt > RaftTimeouts.Heartbeat ? LeaderId : null;
+
     /// <summary>Whether this node is, or is in contact with, a leader that reaches a majority (Rule 4).</summary>
     public bool HasActiveLeader => _state.HasActiveLeader;
 
@@ -52,6 +55,12 @@ public sealed class RaftStatus
     /// </summary>
     public TimeSpan LeaseExpiresAt => _state.Leader?.Lease.ExpiresAt ?? TimeSpan.MinValue;
 
+    /// <summary>The length of the leases that this leader asks for; zero on any other node.</summary>
+    public TimeSpan LeaseDuration => TimeSpan.FromMilliseconds(_state.Leader?.Lease.DurationMs ?? 0);
+
+    /// <summary>Whether no commit quorum has recently confirmed that this node leads.</summary>
+    public bool IsLeadershipInDoubt => _state.Leader is not { CanCommit: true, Lease.IsOverdue: false };
+
     /// <summary>On a new leader, until when an earlier one may still be serving reads; otherwise null.</summary>
     public TimeSpan? PreviousLeaseExpiresAt => _state.Leader?.Lease.PreviousExpiresAt;
 
@@ -64,8 +73,8 @@ public sealed class RaftStatus
     /// </summary>
     public bool IsSuccessorCampaigning => _state.Leader?.Transfer.IsTargetCampaigning ?? false;
 
-    /// <summary>Whether this node is the leader, and sends a heartbeat at the end of this step.</summary>
-    public bool IsHeartbeatDue => _state.Leader?.IsHeartbeatDue ?? false;
+    /// <summary>Whether this node is the leader, and this step has its checks, about once a second.</summary>
+    public bool IsCheckDue => _state.Leader?.IsCheckDue ?? false;
 
     /// <summary>The progress of each of the <see cref="Peers"/>; empty unless this node is the leader.</summary>
     public ImmutableArray<Progress> Followers =>
@@ -200,7 +209,7 @@ public sealed class RaftStatus
     /// <summary>Whether a peer is connected and has sent a message recently, by default within 4 s.</summary>
     public bool IsActive(Peer peer) => _state.IsActive(peer);
 
-    /// <summary>Whether a follower has every entry that this leader had at its previous heartbeat.</summary>
+    /// <summary>Whether a follower has every entry that this leader had at its previous check.</summary>
     public bool IsKeepingUp(Progress follower) => _state.Leader?.IsKeepingUp(follower) ?? false;
 
     /// <summary>Counts a peer's recent failures to take or to hold leadership (Rule 13).</summary>

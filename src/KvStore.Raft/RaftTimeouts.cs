@@ -2,25 +2,27 @@ namespace KvStore.Raft;
 
 /// <summary>The election timeout, and the intervals that follow from it.</summary>
 /// <remarks>
-/// The nodes of a cluster may have different timeouts, as during a rolling restart. Safety depends on none of these:
-/// the <see cref="LeaderLease"/> has a fixed duration. Every leader sends a heartbeat at least once a second, which is
-/// often enough for a follower with the <see cref="Min"/>.
+/// The nodes of a cluster may have different timeouts, as during a rolling restart. Safety depends on none of these.
 /// </remarks>
 /// <param name="Election">
-/// How long a connected leader may be silent. A higher value prolongs the pause when the leader freezes or its machine
-/// fails; a lower value replaces a leader that is only slow, for example for lack of CPU time.
+/// How long a connected leader may be silent, plus four of its round trips. A higher value prolongs the pause when the
+/// leader freezes or its machine fails; a lower value replaces a leader whose process has paused only briefly.
 /// </param>
 public sealed record RaftTimeouts(TimeSpan Election)
 {
-    /// <summary>The shortest election timeout. No failover can be faster than the previous leader's lease.</summary>
-    public static readonly TimeSpan Min = TimeSpan.FromSeconds(1.5);
+    /// <summary>The longest time between two heartbeats, and between two reports of a wait for the disk.</summary>
+    /// <remarks>It is the same on all nodes, so that any leader satisfies any follower's timeout.</remarks>
+    public static readonly TimeSpan Heartbeat = TimeSpan.FromMilliseconds(250);
+
+    /// <summary>The shortest election timeout. A busy leader can be silent for two heartbeat intervals.</summary>
+    public static readonly TimeSpan Min = 3 * Heartbeat;
 
     /// <summary>How often a node reports its fitness, and the period over which it averages its fsyncs.</summary>
     /// <remarks>It is the same on all nodes, because each expects the others' reports.</remarks>
     public static readonly TimeSpan FitnessInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>The default, which tolerates a busy laptop.</summary>
-    public static readonly RaftTimeouts Default = new(TimeSpan.FromSeconds(6));
+    /// <summary>The default, with which a frozen leader is replaced in about a second.</summary>
+    public static readonly RaftTimeouts Default = new(TimeSpan.FromMilliseconds(800));
 
     /// <summary>
     /// How long a leader may be clearly less fit than another node before it is replaced (Rule 13), and the unit of
@@ -44,13 +46,9 @@ public sealed record RaftTimeouts(TimeSpan Election)
     /// <summary>The longest cooldown, and the time after its end in which a further failure doubles it.</summary>
     internal TimeSpan MaxCooldown => 300 * Yield;
 
-    /// <summary>How often a node that waits for its disk says so, in place of its heartbeats and responses.</summary>
-    public TimeSpan DiskWaitInterval => TimeSpans.Min(Heartbeat, TimeSpan.FromMilliseconds(250));
-
-    /// <summary>The time between two heartbeats, and between two rounds of pre-votes.</summary>
-    internal TimeSpan Heartbeat { get; } = TimeSpans.Min(Election / 6, TimeSpan.FromSeconds(1));
-
-    /// <summary>How long a peer may be silent before it counts as inactive.</summary>
-    internal TimeSpan Inactivity { get; } =
-        TimeSpans.Min(Election, TimeSpans.Max(Election * 2 / 3, RaftState.ResponseTimeout));
+    /// <summary>
+    /// How long a peer may send no message before it counts as inactive. That makes a leader refuse writes, so unlike
+    /// the election timeout it is never short.
+    /// </summary>
+    internal TimeSpan Inactivity { get; } = TimeSpans.Max(Election * 2 / 3, RaftState.ResponseTimeout);
 }

@@ -45,8 +45,8 @@ internal sealed class StepOutput(RaftState state)
     }
 
     /// <summary>
-    /// Gives the current cluster time to the heartbeats that were requested since the last step. They carry that step's
-    /// time, which a process pause can have made much too early (Rule 15).
+    /// Gives the current times to the heartbeats that were requested since the last step. They carry that step's, which
+    /// would set the followers' clocks back (Rule 15), and ask for a lease that may be over already (Rule 17).
     /// </summary>
     public void UpdateHeartbeatTimes()
     {
@@ -54,8 +54,12 @@ internal sealed class StepOutput(RaftState state)
         {
             if (_sendRequests[i] is SendRequest.WithoutPayload { Message: AppendEntries heartbeat } request)
             {
-                var timeMs = state.Clock.GetTimeMs(state.Now);
-                _sendRequests[i] = request with { Message = heartbeat with { ClusterTimeMs = timeMs } };
+                var updated = heartbeat with
+                {
+                    ClusterTimeMs = state.Clock.GetTimeMs(state.Now),
+                    LeaseRequestMs = heartbeat.LeaseRequestMs > 0 ? (long)state.Now.TotalMilliseconds : 0,
+                };
+                _sendRequests[i] = request with { Message = updated };
             }
         }
     }

@@ -49,6 +49,9 @@ internal sealed class SessionRecovery(
     private readonly Dictionary<long, Search> _awaitingScan = []; // By session, so that no reply is copied twice.
     private bool _isScanning;
 
+    /// <summary>Called whenever the requests that a session has lost with an earlier leader are recovered.</summary>
+    public Action? OnRecoveredAfterFailover { get; init; }
+
     /// <summary>Starts the recovery for an attempt that <see cref="RelayAttempt.NeedsRecovery"/>.</summary>
     /// <param name="answeredPosition">The proxy has the replies up to this position.</param>
     /// <param name="complete">Called on the loop, now or later.</param>
@@ -157,6 +160,11 @@ internal sealed class SessionRecovery(
         if (search.Stage == Stage.LogCompacted)
         {
             return new RecoveryResult.LogCompacted();
+        }
+
+        if (search.Attempt.LostTerm < search.Attempt.Term)
+        {
+            OnRecoveredAfterFailover?.Invoke();
         }
 
         var lastWrite = search.Writes is not [.., var last] ? null : new WriteResult.Success(

@@ -6,6 +6,7 @@ using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 using KvStore.Transport;
+using Microsoft.AspNetCore.Http.Features;
 
 namespace KvStore.Node.Http;
 
@@ -43,8 +44,19 @@ internal static class ClusterEndpoints
         NodeStatus nodeStatus,
         PeerDirectory peers,
         AdvertisedAddresses addresses,
-        NodeOptions options)
+        NodeOptions options,
+        IHostApplicationLifetime lifetime)
     {
+        var context = response.HttpContext;
+        var knownVersion = context.Request.Headers[NodeInfo.VersionHeaderName];
+        if (long.TryParse(knownVersion, CultureInfo.InvariantCulture, out var version))
+        {
+            context.Features.Get<IHttpMetricsTagsFeature>()?.MetricsDisabled = true; // It would look like a slow one.
+            using var holding =
+                CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, lifetime.ApplicationStopping);
+            await nodeStatus.WaitForNewsAsync(version, holding.Token);
+        }
+
         if (addresses.RedisPort is { } port)
         {
             var usesTls = options.Certificates?.LocalCertificate is not null;
@@ -54,6 +66,12 @@ internal static class ClusterEndpoints
         response.Headers[NodeInfo.ReceiptsHeaderName] = "1";
         response.Headers[NodeInfo.WriteTimeoutHeaderName] = $"{(long)options.WriteTimeout.TotalMilliseconds}";
         var status = await nodeStatus.RefreshAsync();
+        response.Headers[NodeInfo.VersionHeaderName] = $"{status.Version}";
+        if (status.IsLeader && status.LeaderChange?.IsForced() == true)
+        {
+            response.Headers[NodeInfo.ForcedHeaderName] = "1";
+        }
+
         return JsonResponse.Create(new NodeInfo(
             GetRoleName(status),
             status.NodeId,
@@ -128,10 +146,10 @@ internal static class ClusterEndpoints
         BackupService backups)
     {
         // Measuring a follower's lag may read the log from disk, so the replication loop only prepares the readers.
-        var (status, lagReaders) = await loop.QueryAsync(replica =>
+        var (status, lagReaders, lastFailover) = await loop.QueryAsync(replica =>
         {
             var current = nodeStatus.AddStall(replica.StatusPublisher.Refresh());
-            return (current, current.Peers.Select(replica.Views.CreateLagReader).ToList());
+            return (current, current.Peers.Select(replica.Views.CreateLagReader).ToList(), replica.Failovers.Last);
         });
 
         var followers = status.Peers.Zip(
@@ -162,6 +180,7 @@ internal static class ClusterEndpoints
             LeaderChange = status.LeaderChange is { } change
                 ? new LeaderChangeInfo(NodeMetrics.GetName(change.Reason), change.Description)
                 : null,
+            LastFailover = lastFailover,
             SimulatedLag = status.SimulatedLag,
             WriteQuorumIsDefault = status.Settings?.IsWriteQuorumDefault,
         });

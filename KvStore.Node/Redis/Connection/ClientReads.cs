@@ -133,7 +133,7 @@ internal sealed class ClientReads(RedisConnection connection)
     /// <exception cref="LeadershipLostException">The client's proxy can repeat the read on the next leader.</exception>
     public Reply RefuseRead(ReadOutcome outcome)
     {
-        var isInDoubt = outcome == ReadOutcome.NotLeader || !_server.Status.CanCommit || !_server.Reads.HasLease;
+        var isInDoubt = outcome == ReadOutcome.NotLeader || _server.Status.IsLeadershipInDoubt;
         return connection.RequiresLeader && isInDoubt
             ? throw new LeadershipLostException()
             : DescribeUnconfirmed(outcome);

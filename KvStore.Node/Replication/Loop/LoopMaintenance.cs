@@ -55,7 +55,11 @@ internal sealed class LoopMaintenance(Replica replica, LoopThread thread, Client
                     replica.Store.State.FitCacheToEngine(); // It visits every file.
                 }
 
-                replica.Post(_ => SampleFollowerLags());
+                if (replica.Status.IsLeader || _followerLags.Count > 0)
+                {
+                    replica.Post(_ => SampleFollowerLags());
+                }
+
                 await Task.Delay(hasMoreExpired ? BacklogSweepInterval : SweepInterval, time, _stopping.Token)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }

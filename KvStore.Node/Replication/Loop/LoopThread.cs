@@ -8,7 +8,8 @@ namespace KvStore.Node.Replication;
 /// process is killed if an iteration fails.
 /// </summary>
 /// <param name="checkConnections">
-/// Called before each iteration, with whether the process was paused, and with the leader's ID or null.
+/// Called before each iteration, with whether the process was paused, the leader's ID, and its term if it
+/// was elected without a transfer.
 /// </param>
 /// <param name="watched">Shows the iterations to the <see cref="Watchdog"/>.</param>
 internal sealed class LoopThread(
@@ -16,7 +17,7 @@ internal sealed class LoopThread(
     Replica replica,
     LoopSignal signal,
     NodeThreads workers,
-    Action<bool, string?> checkConnections,
+    Action<bool, string?, long> checkConnections,
     WatchedThread watched,
     TimeProvider time) : IDisposable
 {
@@ -71,7 +72,8 @@ internal sealed class LoopThread(
                 var wasProcessPaused = time.GetElapsedTime(waitStartedAt) > timeout + ProcessPauseThreshold;
 
                 watched.BeginWork();
-                checkConnections(wasProcessPaused, replica.Raft.LeaderId);
+                var forcedTerm = replica.Status.LeaderChange?.IsForced() == true ? replica.Raft.Term : 0;
+                checkConnections(wasProcessPaused, replica.Raft.LeaderId, forcedTerm);
                 timeout = replica.RunIteration();
                 watched.EndWork();
             }

@@ -1,3 +1,4 @@
+using KvStore.Client;
 using KvStore.Node.Integrity;
 
 namespace KvStore.Node.Replication;
@@ -10,6 +11,9 @@ internal sealed class NodeStatus(Replica replica, ReplicationLoop loop, Watchdog
 {
     // Longer than the AppHost's simulated lag.
     private static readonly TimeSpan CatchUpTimeout = TimeSpan.FromSeconds(2);
+
+    // A proxy's recovery reads the log from the last commit index that the proxy has been told.
+    private static readonly TimeSpan CommitReportInterval = TimeSpan.FromMilliseconds(250);
 
     private readonly Lock _gate = new();
     private Task _caughtUp = Task.CompletedTask; // Shared, because the loop checks each condition in every iteration.
@@ -37,6 +41,24 @@ internal sealed class NodeStatus(Replica replica, ReplicationLoop loop, Watchdog
     /// <summary>Gets an up-to-date status from the loop, for a caller that must observe its own change.</summary>
     public async Task<ReplicaStatus> RefreshAsync() =>
         AddStall(await loop.QueryAsync(static replica => replica.StatusPublisher.Refresh()));
+
+    /// <summary>
+    /// Holds a proxy's poll until there is news for it: another version of the status or, less urgently, commits on the
+    /// leader. It returns after <see cref="NodeInfo.MaxHoldTime"/> at the latest.
+    /// </summary>
+    /// <param name="cancellationToken">Ends the wait, without an exception.</param>
+    public async Task WaitForNewsAsync(long knownVersion, CancellationToken cancellationToken)
+    {
+        var changed = replica.StatusPublisher.Changed;
+        var first = replica.Status;
+        var interval = first.IsLeader ? CommitReportInterval : NodeInfo.MaxHoldTime;
+        for (var held = TimeSpan.Zero; held < NodeInfo.MaxHoldTime && !HasNews(replica.Status); held += interval)
+        {
+            await Task.WhenAny(changed, Task.Delay(interval, cancellationToken));
+        }
+
+        bool HasNews(ReplicaStatus status) => status.Version != knownVersion || status.CommitIndex != first.CommitIndex;
+    }
 
     /// <summary>
     /// Waits briefly for a node that has a leader to catch up. That usually takes milliseconds, and spares its first

@@ -32,7 +32,7 @@ internal sealed class BackupTimes
     public void LearnFromPeers(RaftStatus raft)
     {
         Advance(raft.LeaderHealth.BackupSnapshotTimeMs, raft.LeaderHealth.ArchivedUntilMs);
-        if (!raft.IsHeartbeatDue)
+        if (!raft.IsCheckDue)
         {
             return;
         }

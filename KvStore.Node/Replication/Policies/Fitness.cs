@@ -24,7 +24,7 @@ internal sealed record Fitness(
     /// <summary>How long a write waits for disks if this node leads. They all sync in parallel.</summary>
     public double WriteMs => Math.Max(SyncMs, QuorumSyncMs);
 
-    /// <summary>How many entries it lacks; 0 if it has all that the leader had at its previous heartbeat.</summary>
+    /// <summary>How many entries it lacks; 0 if it has all that the leader had at its previous check.</summary>
     public long MissingEntries { get; init; }
 
     public bool IsCaughtUp => MissingEntries == 0;

@@ -9,6 +9,9 @@ namespace KvStore.Node.Replication;
 /// </summary>
 internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode, SyncMonitor disk, IPeerNetwork network)
 {
+    /// <summary>The fsync time above which a release before format 8 calls itself unfit to lead.</summary>
+    public const double LegacyMaxSyncMs = 1_500;
+
     private readonly RaftStatus _raft = raftNode.Status;
     private readonly Dictionary<string, (FitnessReport Report, TimeSpan ReceivedAt)> _received = [];
     private volatile (string To, FitnessReport Report)[] _sent = [];
@@ -173,7 +176,7 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
         }
 
         // Only its leader knows anything about a node of an earlier release.
-        var syncMs = follower is { LastResponse.Health.IsUnfitToLead: true } ? RaftTimeouts.Min.TotalMilliseconds : 0;
+        var syncMs = follower is { LastResponse.Health.IsUnfitToLead: true } ? LegacyMaxSyncMs : 0;
         return follower is null || _raft.IsActive(peer) ? syncMs : null;
     }
 

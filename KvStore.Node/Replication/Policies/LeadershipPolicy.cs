@@ -23,7 +23,7 @@ internal sealed class LeadershipPolicy(
     /// the limit of the earlier releases applies too.
     /// </summary>
     public bool IsUnfitToLead => AreClientsStalled
-        || (_raft.Format < FormatVersions.FitnessReports && disk.SyncMs > RaftTimeouts.Min.TotalMilliseconds);
+        || (_raft.Format < FormatVersions.FitnessReports && disk.SyncMs > FitnessExchange.LegacyMaxSyncMs);
 
     /// <summary>Starts a transfer before a shutdown. If the target does not take over, others are tried.</summary>
     public void Resign()
@@ -32,7 +32,7 @@ internal sealed class LeadershipPolicy(
         TransferIfDue();
     }
 
-    /// <summary>Compares the leader with its followers: at each heartbeat, or in each step once it resigns.</summary>
+    /// <summary>Compares the leader with its followers: at each check, or in each step once it resigns.</summary>
     public void TransferIfDue()
     {
         if (!_raft.IsApplyBehind)
@@ -41,7 +41,7 @@ internal sealed class LeadershipPolicy(
         }
 
         // If more targets fail than the cluster can lose, there is no majority, and the shutdown should go on.
-        var isDue = _triedBeforeShutdown is { } tried ? tried.Count <= _raft.Quorums.Commit : _raft.IsHeartbeatDue;
+        var isDue = _triedBeforeShutdown is { } tried ? tried.Count <= _raft.Quorums.Commit : _raft.IsCheckDue;
         if (isDue && _raft is { Role: Role.Leader, IsTransferringLeadership: false })
         {
             TransferToFitterFollower();

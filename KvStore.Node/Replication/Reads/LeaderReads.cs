@@ -17,6 +17,8 @@ internal sealed class LeaderReads(long term, INodeThreads threads)
     private long _commitIndex;
     private long _safeTimeMs;
     private long _leaseExpiresAtTicks = long.MinValue;
+    private long _renewAtTicks = long.MaxValue;
+    private volatile bool _needsRenewal;
     private volatile bool _isDeposed;
 
     public long Term => term;
@@ -40,6 +42,20 @@ internal sealed class LeaderReads(long term, INodeThreads threads)
 
     /// <summary>Returns whether the lease is valid at a value of <see cref="ClusterTime.Elapsed"/>.</summary>
     public bool HasLease(TimeSpan now) => now.Ticks < Volatile.Read(ref _leaseExpiresAtTicks);
+
+    /// <summary>
+    /// Notes that a read uses the lease, and has the loop renew one that is in its last third. A lease can be shorter
+    /// than the heartbeat interval, so that of an idle leader lapses.
+    /// </summary>
+    public void OnLeaseUsed(TimeSpan now)
+    {
+        if (now.Ticks >= Volatile.Read(ref _renewAtTicks))
+        {
+            Volatile.Write(ref _renewAtTicks, long.MaxValue);
+            _needsRenewal = true;
+            threads.Wake();
+        }
+    }
 
     /// <summary>Waits until an index is committed, and it is certain that this node led at the call.</summary>
     /// <returns>A task whose continuation runs on a socket thread, or on the thread pool if there are none.</returns>
@@ -67,18 +83,29 @@ internal sealed class LeaderReads(long term, INodeThreads threads)
     }
 
     /// <summary>Publishes the leader's progress. Call it on the loop.</summary>
-    public void Publish(long commitIndex, TimeSpan leaseExpiresAt)
+    public void Publish(long commitIndex, TimeSpan leaseExpiresAt, TimeSpan leaseDuration)
     {
         Invariant.Check(
             !_isDeposed && commitIndex >= _commitIndex,
             $"Linearizability: term {term} has ended, or its commit index fell from {_commitIndex} to {commitIndex}.");
         Volatile.Write(ref _commitIndex, commitIndex);
+        if (leaseExpiresAt.Ticks > _leaseExpiresAtTicks)
+        {
+            Volatile.Write(ref _renewAtTicks, leaseExpiresAt.Ticks - (leaseDuration.Ticks / 3));
+        }
+
         Volatile.Write(ref _leaseExpiresAtTicks, leaseExpiresAt.Ticks);
     }
 
     /// <summary>Hands the waiting reads to <paramref name="pending"/> as one read. Call it on the loop.</summary>
     public void StartConfirmation(PendingReads pending, ClusterTime clock)
     {
+        if (_needsRenewal)
+        {
+            _needsRenewal = false;
+            pending.RenewLease();
+        }
+
         if (DequeueBatch() is { } batch)
         {
             // The clock is read after the batch is closed, so that the time is later than the start of every read.

@@ -61,6 +61,9 @@ internal sealed class PendingReads(RaftNode raftNode, TimeSpan timeout)
             CheckLinearizableRead(index, term, round) ?? (_raft.HasLostQuorum ? ReadOutcome.TimedOut : null);
     }
 
+    /// <inheritdoc cref="RaftNode.RenewLease"/>
+    public void RenewLease() => raftNode.RenewLease();
+
     /// <summary>Waits for an arbitrary condition.</summary>
     /// <param name="check">Called after each iteration. It returns the outcome, or null to keep waiting.</param>
     public void Add(Func<ReadOutcome?> check, TimeSpan deadline, Action<ReadOutcome> complete) =>

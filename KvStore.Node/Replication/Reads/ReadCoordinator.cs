@@ -19,6 +19,9 @@ internal sealed class ReadCoordinator(
     // Outlives its term until the log shows which of that term's entries were committed. Null on other followers.
     private volatile LeaderReads? _leaderReads;
 
+    /// <summary>Whether this node leads, and holds a lease. Unlike a read, this renews none. Thread-safe.</summary>
+    public bool HasLease => _leaderReads?.HasLease(clock.Elapsed) == true;
+
     /// <summary>Starts a read of the visible state. Call it before the read looks at any key. Thread-safe.</summary>
     public ReadTicket BeginRead() => new(_leaderReads, clock);
 
@@ -116,7 +119,7 @@ internal sealed class ReadCoordinator(
             reads = new LeaderReads(raft.Term, threads);
         }
 
-        reads.Publish(raft.CommitIndex, raft.LeaseExpiresAt);
+        reads.Publish(raft.CommitIndex, raft.LeaseExpiresAt, raft.LeaseDuration);
         _leaderReads = reads;
     }
 }

@@ -67,9 +67,6 @@ internal sealed class ReadExecutor(
     ClusterTime clock,
     Action<Action> post)
 {
-    /// <summary>Whether this node is the leader, and holds a lease now.</summary>
-    public bool HasLease => coordinator.BeginRead().HasLease;
-
     /// <summary>Creates a transaction that one thread can reuse for every <see cref="TryRead"/>.</summary>
     public Transaction CreateTransaction() => CreateTransaction(state.Visible);
 

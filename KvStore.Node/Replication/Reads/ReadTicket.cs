@@ -23,6 +23,10 @@ internal readonly struct ReadTicket
         IsLeader = reads is { IsDeposed: false };
         SafeTimeMs = IsLeader ? reads!.SafeTimeMs : long.MaxValue;
         HasLease = IsLeader && reads!.HasLease(now);
+        if (HasLease)
+        {
+            reads!.OnLeaseUsed(now);
+        }
     }
 
     /// <summary>The cluster time at the start, in microseconds since the Unix epoch.</summary>

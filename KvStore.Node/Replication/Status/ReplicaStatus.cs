@@ -20,7 +20,7 @@ namespace KvStore.Node.Replication;
 /// <param name="Members">The members of the latest configuration, committed or not.</param>
 /// <param name="FollowerCount">The number of members that can acknowledge a write.</param>
 /// <param name="HasRejoined">Whether the node is a voter that has caught up with a leader since it started.</param>
-/// <param name="CanCommit">Whether it leads and hears from a commit quorum. It ends before the quorum is lost.</param>
+/// <param name="IsLeadershipInDoubt">See <see cref="RaftStatus.IsLeadershipInDoubt"/>.</param>
 internal sealed record ReplicaStatus(
     string NodeId,
     string Role,
@@ -42,10 +42,13 @@ internal sealed record ReplicaStatus(
     bool IsChangingMembers,
     int FollowerCount,
     bool HasRejoined,
-    bool CanCommit)
+    bool IsLeadershipInDoubt)
 {
     /// <summary>Why the leader has been elected; null if there is none.</summary>
     public LeaderChange? LeaderChange { get; init; }
+
+    /// <summary>Differs from the previous status's if the node's leadership or the members have changed.</summary>
+    public long Version { get; init; }
 
     /// <summary>The lag that delays writes; null if it is off or there is no follower.</summary>
     public LagInfo? SimulatedLag =>

@@ -24,6 +24,8 @@ internal sealed class StatusPublisher(
     private readonly ClusterDiagnosis _diagnosis = new(raft, network);
     private volatile ReplicaStatus _current = null!; // The replica's constructor publishes the first one.
     private volatile string? _joinProblem;
+    private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private long _version = time.GetUtcNow().UtcTicks; // Unlike any of this node's previous process.
     private TimeSpan _publishedAt;
     private DateTimeOffset? _leaderSince;
     private LeaderChange? _leaderChange;
@@ -32,6 +34,9 @@ internal sealed class StatusPublisher(
 
     /// <summary>The most recently published status. Thread-safe.</summary>
     public ReplicaStatus Current => _current;
+
+    /// <summary>Completes when the <see cref="ReplicaStatus.Version"/> changes next. Thread-safe.</summary>
+    public Task Changed => Volatile.Read(ref _changed).Task;
 
     /// <summary>What <c>JOIN</c> is waiting for, for the status of a node without a cluster. Thread-safe.</summary>
     public string? JoinProblem { set => _joinProblem = value; }
@@ -56,7 +61,16 @@ internal sealed class StatusPublisher(
     /// <summary>Publishes and returns an up-to-date status.</summary>
     public ReplicaStatus Refresh()
     {
+        var hasChanged = _current is { } previous
+            && ((previous.IsLeader ? previous.Term != raft.Term || raft.IsHalted : raft.Role == Role.Leader)
+                || (previous.Members != raft.Members && !previous.Members.SequenceEqual(raft.Members)));
+        _version += hasChanged ? 1 : 0;
         _current = CreateStatus();
+        if (hasChanged)
+        {
+            Interlocked.Exchange(ref _changed, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
+        }
+
         return _current;
     }
 
@@ -69,12 +83,13 @@ internal sealed class StatusPublisher(
             || published.LeaderId != raft.ActiveLeaderId
             || published.Role != RoleNames[(int)raft.Role]
             || published.HasLostQuorum != raft.HasLostQuorum
+            || published.IsLeadershipInDoubt != raft.IsLeadershipInDoubt
             || published.HasRejoined != membership.HasRejoined;
         var now = clock.Elapsed;
         var dueAt = _publishedAt + Interval;
         if (hasLeadershipChanged || now >= dueAt)
         {
-            _current = CreateStatus();
+            Refresh();
             _publishedAt = now;
             return TimeSpan.MaxValue;
         }
@@ -129,9 +144,10 @@ internal sealed class StatusPublisher(
             IsChangingMembers: raft.IsChangingMembers,
             FollowerCount: raft.FollowerCount,
             HasRejoined: membership.HasRejoined,
-            CanCommit: raft.CanCommit)
+            IsLeadershipInDoubt: raft.IsLeadershipInDoubt)
         {
             LeaderChange = raft.ActiveLeaderId is null ? null : _leaderChange,
+            Version = _version,
         };
     }
 }

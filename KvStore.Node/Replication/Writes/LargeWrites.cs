@@ -91,7 +91,7 @@ internal sealed class LargeWrites(
                 CancelRun();
                 var result = new WriteResult.Rejected("The followers stopped receiving the write.")
                 {
-                    IsLeadershipInDoubt = !raft.CanCommit || clock.Elapsed >= raft.LeaseExpiresAt,
+                    IsLeadershipInDoubt = raft.IsLeadershipInDoubt,
                 };
                 command.OnAnswered(result);
                 commands.Complete(command, result);

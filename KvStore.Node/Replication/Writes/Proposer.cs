@@ -461,7 +461,7 @@ internal sealed class Proposer(
                 _ => new WriteResult.Rejected("Too few followers confirmed that this node is still the leader.")
                 {
                     IsUnconfirmed = true,
-                    IsLeadershipInDoubt = !raft.CanCommit || clock.Elapsed >= raft.LeaseExpiresAt,
+                    IsLeadershipInDoubt = raft.IsLeadershipInDoubt,
                 },
             };
             commands.Complete(command, result);

@@ -98,7 +98,7 @@ internal sealed class ShardedProcesses : IAsyncDisposable
         {
             Size = 3,
             Secret = Secret,
-            Settings = { ["ELECTION_TIMEOUT_MS"] = "2000", ["PREFERRED_LEADER"] = "none" },
+            Settings = { ["PREFERRED_LEADER"] = "none" },
         };
         var address = new Uri($"http://127.0.0.1:{FreePort.Next()}");
         var primary = new ProcessNode(name, address, tls: null, Path.Combine(_folder.Path, name), nodes.Log)

@@ -13,7 +13,7 @@ public sealed class WriteTraceTests : IAsyncLifetime
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
-    private readonly string _traceId = ActivityTraceId.CreateRandom().ToHexString();
+    private string _traceId = ActivityTraceId.CreateRandom().ToHexString();
     private OtlpReceiver _receiver = null!;
 
     public async Task InitializeAsync() => _receiver = await OtlpReceiver.StartAsync();
@@ -153,6 +153,31 @@ public sealed class WriteTraceTests : IAsyncLifetime
             Deadline);
         await idle.ExecuteAsync("DECR n"); // Its context has moved to the next leader with it.
         await WaitForSpanAsync("DECR");
+    }
+
+    [Fact]
+    public async Task A_failover_is_a_trace_with_a_span_for_each_step()
+    {
+        await using var exporter = await StartClusterAsync(size: 1, []);
+        await using var test = await Proxy.RelayScenario.StartAsync();
+        var client = await test.ConnectAsync("PING");
+        test.SilenceLeader();
+        await client.SendPipelineAsync("INCR n");
+        await test.WaitForReplyAsync("EXISTS n", ":1");
+
+        (await test.Cluster.PostAdminAsync("/admin/cut/600")).AssertOk();
+
+        Assert.Equal(":1", await client.ReadReplyAsync());
+        await Eventually.IsTrueAsync("the trace to be recorded", async () =>
+        {
+            var failover = (await test.Proxy.GetJsonAsync("/replication")).GetProperty("last_failover");
+            _traceId = failover.TryGetProperty("trace_id", out var id) ? $"{id}" : "";
+            return _traceId.Length > 0;
+        });
+        foreach (var name in new[] { "failover", "detection", "election", "lease wait", "first commit", "recovery" })
+        {
+            await WaitForSpanAsync(name);
+        }
     }
 
     [Fact]

@@ -27,6 +27,7 @@ public abstract class InProcessHost : NodeEndpoint
         ["WRITE_QUORUM"] = "",
         ["MIN_DELAY_MS"] = "0",
         ["MAX_DELAY_MS"] = "0",
+        ["ELECTION_TIMEOUT_MS"] = "6000", // The nodes of all tests share one process, which holds any of them up.
         ["WRITE_TIMEOUT_MS"] = $"{WriteTimeoutMs}",
         ["CLUSTER_SECRET"] = "",
         ["CLUSTER_SECRET_FILE"] = "",

@@ -54,7 +54,7 @@ public sealed class TestNode : InProcessHost
         return begun.Task;
     }
 
-    /// <summary>Raises <c>ApplicationStopping</c>, as SIGTERM does, but leaves the node listening.</summary>
+    /// <summary>Raises <c>ApplicationStopping</c> before any handover, but leaves the node listening.</summary>
     public void BeginShutdown() => Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
 
     /// <summary>Ends the wait of a node without a leader, which then seeks votes at once.</summary>

@@ -50,6 +50,7 @@ public sealed class LinearizableReadTests
         (await cluster.Client.PostAdminAsync("/admin/cut/60")).AssertJson(HttpStatusCode.OK);
 
         Assert.StartsWith("-UNKNOWN", await writer.ReadReplyAsync(), StringComparison.Ordinal);
+        Assert.Null(await writer.ReadReplyAsync());
         await Assert.ThrowsAnyAsync<RedisException>(() => duringPartition);
         await Eventually.IsTrueAsync(
             "another node to lead", () => Task.FromResult(cluster.Followers.Any(node => node.IsLeader)));
@@ -157,6 +158,9 @@ public sealed class LinearizableReadTests
         await LogUncommittedAsync(cluster, writer, "MSET balance 0 other 0");
 
         await Task.WhenAll(readers.Select((reader, i) => SendAsync(reader, reads[i])));
+
+        // This delays the election, until which the isolated leader has to hand the requests back by itself.
+        (await cluster["follower2"].Client.PostAdminAsync("/admin/cut/2")).AssertOk();
         (await cluster.Client.PostAdminAsync("/admin/cut/60")).AssertJson(HttpStatusCode.OK);
 
         var replies = await Task.WhenAll(readers.Select((reader, i) => ReadLastReplyAsync(reader, reads[i])));
@@ -184,7 +188,7 @@ public sealed class LinearizableReadTests
 
     private static Dictionary<string, string> Quorum(int followers) => new() { ["WRITE_QUORUM"] = $"{followers}" };
 
-    // The followers keep answering heartbeats, so the leader keeps its lease.
+    // The followers keep answering heartbeats, so the leader can confirm its term.
     private static async Task LogUncommittedAsync(TestCluster cluster, RedisClient writer, string command)
     {
         var status = cluster.Leader.Services.GetRequiredService<NodeStatus>();

@@ -82,7 +82,7 @@ public enum InjectedBug
     CommitsOldTermByCounting,
 
     /// <summary>A leader without a majority still keeps its followers from electing another.</summary>
-    [Mutation("if ([[BUG || ]]hasMajority) { state.LastLeaderContactAt")]
+    [Mutation("if ([[BUG || ]]hasMajority) { ForgetLoss")]
     MinorityLeaderBlocksElection,
 
     /// <summary>A node that could win an election with an up-to-date log does not fetch the missing entries.</summary>
@@ -242,8 +242,20 @@ public enum InjectedBug
     DeposedLeaderKeepsLease,
 
     /// <summary>The leader uses a lease for as long as its followers honour it, without a margin.</summary>
-    [Mutation("FromMilliseconds(requestMs) + [[(BUG ? GrantDuration : ]]Duration[[)]]")]
+    [Mutation("=> [[(BUG ? 1 : ]]GrantFactor[[)]] * lease;")]
     LeaseIgnoresClockDrift,
+
+    /// <summary>The leader counts on the longest lease, whichever its followers have granted.</summary>
+    [Mutation("GetDuration([[BUG ? 0 : ]]granted.LeaseDurationMs)")]
+    LeaseOutlastsGrant,
+
+    /// <summary>A follower grants a short lease to a leader of an earlier release, which uses a long one.</summary>
+    [Mutation("GetGrantDuration([[BUG && _leaseDurationMs == 0 ? LeaderLease.MinDuration : ]]LeaseDuration)")]
+    OldLeaderGetsShortGrant,
+
+    /// <summary>A short grant replaces a longer one on which the leader still counts.</summary>
+    [Mutation("if ([[!BUG && ]]earlier.ExpiresAt > expiresAt")]
+    GrantIsShortened,
 
     /// <summary>A leader with a lease returns a value without waiting for it to be committed.</summary>
     [Mutation("isCommitted = [[BUG || ]]position.Index <= _reads.CommitIndex;")]
@@ -352,7 +364,7 @@ public enum InjectedBug
     ReceiptOmitsReads,
 
     /// <summary>A follower whose leader has disconnected waits just longer than Availability allows.</summary>
-    [Mutation("state.LastLeaderContactAt = null; Reset([[BUG ? TimeSpan.FromSeconds(10.5) : ]]NoLeaderTimeout);")]
+    [Mutation("Schedule(state.Now + [[TimeSpan.FromSeconds(BUG ? 10.5 : 0) + ]]GetTurnDelay());")]
     ElectionStartsLate,
 
     /// <summary>A leader never counts a node that it has let rebuild as healthy, even with its new store.</summary>

@@ -63,6 +63,9 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.CopiesCountAsWitnesses] = ComparisonTests.CopyWrongDataToMajority,
         [InjectedBug.SnapshotKeepsLineage] = ComparisonTests.CopyWrongDataToMajority,
         [InjectedBug.NewLeaderIgnoresLease] = LeaseTests.ElectAnotherLeaderDuringLease,
+        [InjectedBug.LeaseOutlastsGrant] = LeaseTests.ElectAnotherLeaderDuringLease,
+        [InjectedBug.OldLeaderGetsShortGrant] = LeaseTests.ElectAnotherLeaderDuringLease,
+        [InjectedBug.GrantIsShortened] = LeaseTests.ElectAnotherLeaderAfterShorterRequest,
         [InjectedBug.RestartForgetsLease] = RestartFollowersDuringLease,
         [InjectedBug.DeposedLeaderKeepsLease] = TransferLeadership,
         [InjectedBug.LeaseIgnoresClockDrift] =
@@ -257,9 +260,9 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
     {
         var index = cluster.LastIndexOf("leader") + 1;
         cluster.Partition(LeaderIsolated);
+        cluster.DropEntriesAbove(0);
         cluster.Write("leader");
         cluster.Crash("leader");
-        cluster.DropEntriesAbove(0);
         cluster.Wait(10);
 
         // The second leader has its own entry at that index, which no other node has.
@@ -268,7 +271,9 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         cluster.Heal();
 
         // The first leader is re-elected and replicates its old entry, but nothing of its new term.
-        cluster.DropEntriesAbove(index);
+        cluster.World.Network.Filter = (from, _, message) => message is PreVote
+            ? from == "leader"
+            : message is not EntriesMessage { Count: > 0 } entries || entries.FirstIndex <= index;
         cluster.Start("leader");
         cluster.Wait(4);
         cluster.Crash("leader", secondLeader == "follower5" ? "follower4" : "follower5");
@@ -433,11 +438,19 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         {
             cluster = scenarioBug == InjectedBug.LagOutlivesEntry
                 ? new Scenario(writeQuorum: 1, lagMs: 15_000)
-                : new Scenario(cacheBytes: 4_000, nodeCount: nodeCount, spareCount: spareCount);
+                : new Scenario(cacheBytes: 4_000, nodeCount: nodeCount, spareCount: spareCount, prepare: Prepare);
             Scenarios[scenarioBug](cluster);
             afterwards(cluster);
         });
         output.WriteLine(string.Join(Environment.NewLine, cluster?.World.TraceLines ?? []));
         return failure;
+
+        void Prepare(World world)
+        {
+            if (scenarioBug is InjectedBug.OldLeaderGetsShortGrant or InjectedBug.GrantIsShortened)
+            {
+                world.GetMachine("leader").Format = FormatVersions.OldestPeer;
+            }
+        }
     }
 }

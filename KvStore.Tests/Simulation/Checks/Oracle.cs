@@ -316,7 +316,7 @@ internal sealed partial class Oracle(World world)
     {
         foreach (var machine in world.Machines)
         {
-            if (machine.Replica is { } replica && replica.Reads.BeginRead().HasLease
+            if (machine.Replica is { } replica && replica.Reads.HasLease
                 && (replica.Raft.Term < committed.Term || !machine.IsLeader))
             {
                 Fail($"Linearizability: {machine.Name} uses a lease of an earlier term, but {committed} is committed.");

@@ -44,7 +44,7 @@ internal sealed class WriteGap(World world)
     /// <remarks>A leader that returns before an election restarts the timeouts of its followers.</remarks>
     public void OnReturn(Machine machine, TimeSpan absence)
     {
-        if (machine == world.Leader && absence < world.Options.Timeouts.Election + world.Options.Timeouts.Heartbeat)
+        if (machine == world.Leader && absence < world.Options.Timeouts.Election + RaftTimeouts.Heartbeat)
         {
             _flappingTime = TimeSpans.Min(_outage, _maxFlappingTime);
             _slowLeaderTime = TimeSpan.Zero; // A slow leader has done none of its fsyncs while it was paused.

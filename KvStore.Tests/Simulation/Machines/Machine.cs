@@ -439,6 +439,9 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     }
 
     /// <inheritdoc />
+    public TimeSpan? GetSilence(string peer) => world.Network.GetSilence(peer, Name);
+
+    /// <inheritdoc />
     public void SendNow(string to, Message message)
     {
         var wait = TimeSpan.FromMilliseconds(((FitnessReport)message).DiskWaitMs);
@@ -509,10 +512,10 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         world.Time.Schedule(ExpirationSweepInterval, sweep);
     }
 
-    // Replaces the DiskWaitReporter of a real node. The clock is still at the start of the fsync that has just ended.
+    // Replaces the KeepAliveThread of a real node. The clock is still at the start of the fsync that has just ended.
     private void ReportDiskWait()
     {
-        var interval = world.Options.Timeouts.DiskWaitInterval;
+        var interval = RaftTimeouts.Heartbeat;
         for (var wait = interval; _time.SyncDelay + wait < ElapsedSyncTime; wait += interval)
         {
             Replica?.Policies.Fitness.SendDiskWait(wait);

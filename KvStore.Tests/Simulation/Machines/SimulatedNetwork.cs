@@ -144,6 +144,12 @@ internal sealed class SimulatedNetwork(World world)
             return;
         }
 
+        // An earlier release neither writes nor reads this field, and so asks for and grants the longest lease.
+        if (message is AppendEntries sent && Math.Min(sender.Format, receiver.Format) < FormatVersions.FitnessReports)
+        {
+            message = sent with { LeaseDurationMs = 0 };
+        }
+
         sendDelay = WaitForUplink(sender, message, sendDelay);
         var arrivalAt = world.Time.Now + sendDelay + TimeSpan.FromMilliseconds(world.Random.NextDouble() * MaxDelayMs);
         if (arrivalAt > link.LastArrivalAt)
@@ -165,6 +171,15 @@ internal sealed class SimulatedNetwork(World world)
                 delay + TimeSpan.FromMilliseconds(extraDelayMs),
                 PrepareDelivery(sender, receiver, duplicate, isDuplicate: true));
         }
+    }
+
+    /// <summary>Returns the time since bytes have arrived. The connections of a busy uplink all get a share.</summary>
+    public TimeSpan? GetSilence(string from, string to)
+    {
+        var link = GetLink(from, to);
+        var now = world.Time.Now;
+        var isUplinkBusy = _uplinkFreeAt[world.GetMachine(from).Index] > now;
+        return isUplinkBusy && !link.IsBlocked && link.LastArrivalAt > now ? TimeSpan.Zero : now - link.DeliveredAt;
     }
 
     private ref Link GetLink(string from, string to) =>
@@ -207,13 +222,14 @@ internal sealed class SimulatedNetwork(World world)
     private void Deliver(Delivery delivery)
     {
         var (sender, receiver, message, isDuplicate) = delivery.Envelope;
-        var link = _links[sender.Index, receiver.Index];
+        ref var link = ref _links[sender.Index, receiver.Index];
         var arrives = isDuplicate
             ? DuplicateFilter?.Invoke(sender, receiver, message) != false
             : link.CloseCount == delivery.CloseCount;
         if (!link.IsBlocked && arrives)
         {
             world.Count(isDuplicate ? "late duplicate" : "message");
+            link.DeliveredAt = world.Time.Now;
             receiver.Post(delivery.Receive);
         }
     }
@@ -232,6 +248,8 @@ internal sealed class SimulatedNetwork(World world)
     /// <summary>One direction between two machines.</summary>
     private record struct Link(bool IsBlocked, bool IsConnected, TimeSpan LastArrivalAt, int CloseCount)
     {
+        public TimeSpan? DeliveredAt { get; set; }
+
         /// <summary>Loses the messages in transit, so that they do not hold up those of the next connection.</summary>
         public void Close() => this = new Link(IsBlocked, IsConnected: false, TimeSpan.Zero, CloseCount + 1);
     }

@@ -48,7 +48,8 @@ internal sealed class VirtualTime : TimeProvider
             _eventsAtThisInstant = dueTicks == Now.Ticks ? _eventsAtThisInstant + 1 : 0;
             if (_eventsAtThisInstant > MaxEventsPerInstant)
             {
-                throw new InvalidOperationException($"Livelock: virtual time does not advance beyond {Now}.");
+                throw new InvalidOperationException(
+                    $"Livelock: virtual time does not advance beyond {Now}, in {action.Target}.{action.Method.Name}.");
             }
 
             Now = TimeSpan.FromTicks(dueTicks);

@@ -141,6 +141,7 @@ public sealed class BackupScenarioTests
         StartBackups();
         Backups.Storage.Fault = BackupStorageFault.Down;
         _cluster.Write("leader", count: 50);
+        _cluster.Wait(2); // Only the entries that are applied before the election's fsync can be compacted.
         _cluster.Crash("leader");
         Backups.Storage.Fault = BackupStorageFault.None;
         _cluster.Wait(15);

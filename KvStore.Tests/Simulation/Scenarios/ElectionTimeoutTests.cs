@@ -11,8 +11,8 @@ public sealed class ElectionTimeoutTests
         for (var seed = 1; seed <= 40; seed++)
         {
             var cluster = new Scenario(seed: seed, configure: options => options with { Timeouts = timeouts });
-            cluster.World.Network.MaxDelayMs = 20;
             cluster.Write("leader");
+            cluster.World.Network.MaxDelayMs = 40; // Longer than the turns, which have not adapted yet.
 
             // A node that misses a rival's pre-vote does not give way to it.
             cluster.World.Network.Filter = (from, to, message) =>

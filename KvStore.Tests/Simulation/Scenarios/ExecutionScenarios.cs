@@ -69,8 +69,8 @@ internal static class ExecutionScenarios
         var old = cluster.World.Leader!;
         var client = new SimulatedLockClient(cluster.World, isField: false);
         cluster.World.Oracle.AssumesEqualClocks = true;
-        client.Renew(old, ttlMs: 900);
-        cluster.Wait(0.05);
+        client.Renew(old, ttlMs: 70);
+        cluster.Wait(0.02);
         cluster.ForceCampaign("follower1");
         cluster.Partition("leader | follower1 follower2 follower3 follower4 follower5");
         cluster.WaitUntil(() => cluster.Leader == "follower1");

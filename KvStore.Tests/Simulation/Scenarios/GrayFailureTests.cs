@@ -200,7 +200,7 @@ public sealed class GrayFailureTests
                 writeQuorum: 1, seed: seed, configure: options => options with { Timeouts = timeouts }, nodeCount: 3);
             cluster.World.Network.MaxDelayMs = 100;
             cluster.World.Network.Filter = (_, to, message) => to != "leader" && message is not PreVoteResponse;
-            cluster.Wait(3);
+            cluster.Wait(5.5);
             cluster.World.Network.Filter = (_, to, _) => to != "leader";
 
             cluster.WaitUntil(() => cluster.GetRaft("follower1").Term > 1);

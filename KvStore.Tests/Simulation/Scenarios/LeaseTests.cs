@@ -8,14 +8,15 @@ public sealed class LeaseTests
     private const string LeaderIsolated = "leader | follower1 follower2 follower3 follower4 follower5";
 
     [Fact]
-    public void An_idle_leader_answers_every_read_without_waiting()
+    public void Reads_renew_the_lease_before_any_has_to_wait()
     {
         var cluster = new Scenario();
-        cluster.Write("leader");
+        cluster.Wait(5);
+        cluster.WaitForLeaseRenewal();
 
         for (var i = 0; i < 100; i++)
         {
-            cluster.Wait(0.13);
+            cluster.Wait(0.013);
             Assert.Equal(ReadOutcome.Ready, cluster.ReadWithLease("leader"));
         }
     }
@@ -27,7 +28,7 @@ public sealed class LeaseTests
         cluster.Wait(5);
         cluster.WaitForLeaseRenewal();
         cluster.World.Network.Filter = (_, _, _) => false;
-        cluster.Wait(1.5);
+        cluster.Wait(0.15);
         var heartbeats = 0;
         cluster.World.Network.Filter = (from, to, _) =>
         {
@@ -47,7 +48,7 @@ public sealed class LeaseTests
     {
         var cluster = new Scenario();
         cluster.Partition(LeaderIsolated);
-        cluster.Wait(LeaderLease.Duration.TotalSeconds);
+        cluster.Wait(LeaderLease.MaxDuration.TotalSeconds);
 
         Assert.Equal(ReadOutcome.TimedOut, cluster.ReadWithLease("leader", waitSeconds: 1));
     }
@@ -137,22 +138,6 @@ public sealed class LeaseTests
     }
 
     [Fact]
-    public void The_lease_of_a_crashed_leader_expires_before_the_election()
-    {
-        var cluster = new Scenario();
-        cluster.WaitForLeaseRenewal();
-        cluster.Crash("leader");
-        for (var i = 0; i < 1_000 && cluster.World.Leader is null; i++)
-        {
-            cluster.Wait(0.01);
-        }
-
-        cluster.Wait(0.02);
-
-        Assert.Equal(cluster.LastIndexOf(cluster.Leader), cluster.GetRaft(cluster.Leader).CommitIndex);
-    }
-
-    [Fact]
     public void Clocks_that_drift_beyond_the_bound_break_the_lease()
     {
         var failure = Simulation.CaptureFailure(
@@ -179,6 +164,17 @@ public sealed class LeaseTests
 
     internal static void ElectAnotherLeaderDuringLease(Scenario cluster) =>
         ElectAnotherLeaderDuringLease(cluster, drift: 0);
+
+    // The leader holds the long lease of an earlier release, and never learns of the short grants that follow.
+    internal static void ElectAnotherLeaderAfterShorterRequest(Scenario cluster)
+    {
+        cluster.WaitForLeaseRenewal();
+        cluster.World.GetMachine("leader").Format = FormatVersions.Latest; // Its requests state a length from now on.
+        cluster.World.Network.Filter = (_, to, _) => to != "leader";
+        cluster.Wait(0.3);
+        cluster.Partition(LeaderIsolated);
+        cluster.Wait(2);
+    }
 
     /// <param name="drift">How much the old leader's clock runs slow, and all others run fast.</param>
     internal static void ElectAnotherLeaderDuringLease(Scenario cluster, double drift)

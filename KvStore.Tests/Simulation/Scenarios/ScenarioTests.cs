@@ -543,7 +543,7 @@ public sealed class ScenarioTests
         var results = new List<WriteResult>();
 
         leader.Propose(command.ToPendingCommand(), results.Add);
-        leader.Pause(TimeSpan.FromSeconds(1)); // Worker threads keep running.
+        leader.Pause(TimeSpan.FromSeconds(0.51)); // Worker threads keep running.
         cluster.Wait(0.5);
 
         Assert.Equal(readsBefore + 2, leader.Disk.ReadCount);

@@ -15,7 +15,7 @@ public sealed class SlowDiskScenarioTests
     private bool _isWriting = true;
 
     /// <summary>Sizes of clusters and election timeouts. Nothing depends on the timeout, even if it is short.</summary>
-    public static TheoryData<int, double> Clusters => new() { { 3, 6 }, { 6, 6 }, { 3, 1 }, { 6, 1 } };
+    public static TheoryData<int, double> Clusters => new() { { 3, 6 }, { 6, 6 }, { 3, 0.8 }, { 6, 0.8 } };
 
     private World World => _cluster.World;
 
@@ -452,7 +452,7 @@ public sealed class SlowDiskScenarioTests
         Assert.All(World.Machines[1..], machine => Assert.Equal(expected, machine.Replica!.Status.LeaderChange));
     }
 
-    private void Start(int nodeCount = 6, double timeoutSeconds = 6)
+    private void Start(int nodeCount = 6, double timeoutSeconds = 0.8)
     {
         var timeouts = new RaftTimeouts(TimeSpan.FromSeconds(timeoutSeconds));
         _cluster = new Scenario(

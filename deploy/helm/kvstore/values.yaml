@@ -65,7 +65,8 @@ resources:
   limits: {memory: 1Gi}
 
 # How long a leader may be silent before it is replaced. A wait for its volume is not silence.
-electionTimeoutMs: 2000
+# If it is not set, the nodes use their default of 800.
+electionTimeoutMs: null
 
 # Whether FLUSHALL and FLUSHDB are allowed.
 allowFlush: false

@@ -39,6 +39,23 @@ public sealed record NodeInfo(
     /// <summary>The response header that has <see cref="WriteTimeout"/>, in milliseconds.</summary>
     public const string WriteTimeoutHeaderName = "KvStore-Write-Timeout";
 
+    /// <summary>The header that has <see cref="Version"/>. A request with the current one waits for news.</summary>
+    public const string VersionHeaderName = "KvStore-Status-Version";
+
+    /// <summary>The response header that is present if <see cref="IsForcedLeader"/>.</summary>
+    public const string ForcedHeaderName = "KvStore-Forced-Leader";
+
+    /// <summary>How long a request waits for news at most. The response then shows that the node still works.</summary>
+    public static readonly TimeSpan MaxHoldTime = TimeSpan.FromSeconds(2);
+
+    /// <summary>Changes with the node's leadership and the members; null if its release cannot wait for news.</summary>
+    [JsonIgnore]
+    public string? Version { get; internal set; }
+
+    /// <summary>Whether the node leads although its predecessor has not handed over.</summary>
+    [JsonIgnore]
+    public bool IsForcedLeader { get; internal set; }
+
     /// <summary>How long the node lets a request wait for its quorum; null if its release is too old.</summary>
     [JsonIgnore]
     public TimeSpan? WriteTimeout { get; internal set; }

@@ -48,6 +48,9 @@ public sealed record ReplicationInfo(
     /// <summary>Why the leader has been elected; null if there is none.</summary>
     public LeaderChangeInfo? LeaderChange { get; init; }
 
+    /// <summary>The last failover to this node since it has started; null if there has been none.</summary>
+    public FailoverInfo? LastFailover { get; init; }
+
     /// <summary>The range of the simulated lag; null if it is off.</summary>
     public LagInfo? SimulatedLag { get; init; }
 

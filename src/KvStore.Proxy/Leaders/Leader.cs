@@ -6,7 +6,7 @@ namespace KvStore.Proxy;
 internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
 {
     /// <summary>
-    /// Whether the node had stopped answering by the time its successor became known, so that waiting for its
+    /// Whether the node had stopped answering, or was replaced without its knowledge, so that waiting for its
     /// responses is pointless. It is set before <see cref="Retired"/> is canceled.
     /// </summary>
     public volatile bool HasVanished;

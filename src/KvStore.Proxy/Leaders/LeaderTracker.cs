@@ -1,4 +1,5 @@
 using System.Net;
+using System.Threading.Channels;
 using KvStore.Client;
 using KvStore.Transport;
 using Microsoft.Extensions.ServiceDiscovery;
@@ -6,9 +7,9 @@ using Microsoft.Extensions.ServiceDiscovery;
 namespace KvStore.Proxy;
 
 /// <summary>
-/// Finds the leader by polling <c>GET /</c> on every member that <see cref="ClusterDiscovery"/> knows. Of the nodes
-/// that claim to lead, the one with the highest term wins, so a partitioned leader is dropped as soon as its successor
-/// answers. This class is thread-safe.
+/// Finds the leader with a long poll of <c>GET /</c> on every member that <see cref="ClusterDiscovery"/> knows: a node
+/// holds the request until it has news, such as its election. Of the nodes that claim to lead, the one with the highest
+/// term wins, so a partitioned leader is dropped as soon as its successor answers. This class is thread-safe.
 /// </summary>
 /// <remarks>
 /// The result is only a hint, and safety never depends on it: a node that no longer leads refuses the request.
@@ -17,32 +18,40 @@ internal sealed class LeaderTracker(
     ProxyOptions options, ServiceEndpointResolver resolver, TimeProvider time, ILogger<LeaderTracker> logger)
     : BackgroundService
 {
+    // These pace the polls of a node that does not hold them, because it is down, stopping or of an earlier release.
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan SearchInterval = TimeSpan.FromMilliseconds(25); // While there is no leader.
+
     private static readonly TimeSpan PollTimeout = TimeSpan.FromSeconds(3);
 
     // The nodes usually start together with the proxy, so at first it is normal that they do not answer.
     private static readonly TimeSpan StartupTime = TimeSpan.FromSeconds(30);
 
-    // Longer than the time between two answers of a busy node, and shorter than any election after a failure.
+    // Longer than a busy node takes to answer a poll that it does not hold.
     private static readonly TimeSpan VanishedAfter = TimeSpan.FromMilliseconds(900);
 
     private readonly HttpMessageInvoker _http = new(CreateHandler(options));
     private readonly PlainTextGuard _guard = new(options.Seeds.Addresses);
     private readonly Lock _gate = new();
     private readonly ClusterDiscovery _discovery = new(options.Seeds);
+    private readonly Channel<LeaderClaim> _newFollowers = Channel.CreateBounded<LeaderClaim>(capacity: 32);
+    private readonly HashSet<Uri> _started = []; // Have led or followed since their last failed poll.
 
     // By polled address, from the latest response there.
-    private readonly Dictionary<Uri, (LeaderClaim Claim, long CommitIndex)> _claims = [];
+    private readonly Dictionary<Uri, (LeaderClaim Claim, NodeInfo Info, long At)> _answers = [];
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private CancellationTokenSource _retirement = new();
     private Leader? _latest; // Outlives Current, so that a leader that is confirmed again keeps its token.
     private Uri? _latestPolledAt; // The address of _latest, before service discovery.
-    private long _latestAnsweredAt;
+    private Leader? _failed; // Passed over until _retry fires.
+    private ITimer? _retry;
     private volatile Leader? _current;
 
     /// <summary>The leader, or null while none is known.</summary>
     public Leader? Current => _current;
+
+    /// <summary>The followers with a Redis listener, each once after it has become reachable.</summary>
+    public ChannelReader<LeaderClaim> NewFollowers => _newFollowers.Reader;
 
     private NodeClient Nodes => field ??= new(_http) { StatusTimeout = PollTimeout, SuppressesTracing = true };
 
@@ -81,8 +90,8 @@ internal sealed class LeaderTracker(
     }
 
     /// <summary>
-    /// Reports that a leader refused a request or could not be reached. <see cref="Current"/> is then null until a node
-    /// claims to lead again, which also paces the caller's retries.
+    /// Reports that a leader refused a request or could not be reached. <see cref="Current"/> is then null briefly,
+    /// unless another node claims to lead. That paces the caller's retries, and gives the news time to arrive.
     /// </summary>
     public void ReportFailure(Leader leader)
     {
@@ -90,8 +99,10 @@ internal sealed class LeaderTracker(
         {
             if (_current == leader)
             {
-                _claims.Remove(_latestPolledAt!);
+                _failed = leader;
                 SetCurrent(null);
+                _retry?.Dispose();
+                _retry = time.CreateTimer(_ => RetryFailedLeader(), null, SearchInterval, Timeout.InfiniteTimeSpan);
             }
         }
     }
@@ -100,7 +111,12 @@ internal sealed class LeaderTracker(
     {
         base.Dispose();
         _http.Dispose();
-        _retirement.Dispose();
+        lock (_gate)
+        {
+            _answers.Clear();
+            _retry?.Dispose();
+            _retirement.Dispose();
+        }
     }
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
@@ -111,10 +127,12 @@ internal sealed class LeaderTracker(
         var startedAt = time.GetTimestamp();
         var hasAnswered = false;
         (LogLevel, string)? loggedError = null;
+        string? knownVersion = null;
         while (true)
         {
             var nodeId = _discovery.FindNodeId(address);
-            var error = await TryQueryAsync(address, isJoinUrl: nodeId is null, stopping);
+            var sentAt = time.GetTimestamp();
+            var (version, error) = await TryQueryAsync(address, isJoinUrl: nodeId is null, knownVersion, stopping);
             var isStarting = !hasAnswered && time.GetElapsedTime(startedAt) < StartupTime;
             var level = isStarting ? LogLevel.Information : LogLevel.Warning;
             if (error is null)
@@ -128,6 +146,14 @@ internal sealed class LeaderTracker(
                 logger.NodeUnreachable(level, nodeId ?? "the cluster", address, error);
             }
 
+            var holdsPolls = version is not null
+                && (version != knownVersion || time.GetElapsedTime(sentAt) > PollInterval / 2);
+            knownVersion = version;
+            if (holdsPolls)
+            {
+                continue;
+            }
+
             await Task.Delay(nodeId is null ? PollInterval : SearchInterval, time, stopping);
             var changed = Volatile.Read(ref _changed).Task;
             if (_current is not null)
@@ -138,30 +164,36 @@ internal sealed class LeaderTracker(
         }
     }
 
-    // Records the result of one poll. Returns why it failed, or null.
-    private async Task<string?> TryQueryAsync(Uri address, bool isJoinUrl, CancellationToken stopping)
+    // Records the result of one poll. Returns the version with which to wait for news, or why the poll failed.
+    private async Task<(string? Version, string? Error)> TryQueryAsync(
+        Uri address, bool isJoinUrl, string? knownVersion, CancellationToken stopping)
     {
+        var sentAt = time.GetTimestamp();
         try
         {
             var resolved = await resolver.ResolveAsync(address, stopping);
             _guard.ThrowIfUnprotected(resolved); // A leader gets the proxy's credentials, and those of its clients.
-            var info = await Nodes.GetInfoAsync(resolved, isLoadBalancer: isJoinUrl, stopping);
+            var info = await Nodes.WatchInfoAsync(resolved, isLoadBalancer: isJoinUrl, knownVersion, stopping);
             if (info.WriteTimeout is not { } writeTimeout)
             {
                 throw new NodeException("Its release is too old for this proxy. See docs/how-to/upgrade.md.");
             }
 
-            var report = NodeReport.From(info);
             var redis = info.RedisListener is { } listener ? new DnsEndPoint(resolved.IdnHost, listener.Port) : null;
             var usesTls = info.RedisListener is { UsesTls: true };
-            var claim = new LeaderClaim(report.Id, report.Term, resolved, redis, usesTls, writeTimeout);
-            Record(address, report, report.IsLeader ? (claim, info.CommitIndex) : null);
-            return null;
+            var claim = new LeaderClaim(info.Id, info.Term, resolved, redis, usesTls, writeTimeout);
+            Record(address, (claim, info));
+            return (isJoinUrl ? null : info.Version, null);
+        }
+        catch (NodeException) when (knownVersion is not null && time.GetElapsedTime(sentAt) < PollTimeout)
+        {
+            // A healthy node drops a held poll when a flood of connections displaces it.
+            return await TryQueryAsync(address, isJoinUrl, knownVersion: null, stopping);
         }
         catch (Exception e) when (!stopping.IsCancellationRequested)
         {
-            Record(address, report: null, claim: null);
-            return e.Message;
+            Record(address, answer: null);
+            return (null, e.Message);
         }
         catch (Exception e) when (e is not OperationCanceledException)
         {
@@ -169,27 +201,52 @@ internal sealed class LeaderTracker(
         }
     }
 
-    private void Record(Uri address, NodeReport? report, (LeaderClaim, long CommitIndex)? claim)
+    private void Record(Uri address, (LeaderClaim Claim, NodeInfo Info)? answer)
     {
         lock (_gate)
         {
-            _discovery.Record(address, report);
-            _claims.Remove(address);
-            if (claim is not null)
+            _discovery.Record(address, answer is null ? null : NodeReport.From(answer.Value.Info));
+            if (answer is var (claim, info))
             {
-                _claims[address] = claim.Value;
+                _answers[address] = (claim, info, time.GetTimestamp());
+                var isNew = (info.Role == "leader" || info.Leader is not null) && _started.Add(address);
+                if (isNew && info is { Role: "follower", RedisListener: not null })
+                {
+                    _newFollowers.Writer.TryWrite(claim);
+                }
+            }
+            else
+            {
+                _answers.Remove(address);
+                _started.Remove(address);
             }
 
-            if (report is not null && address == _latestPolledAt)
-            {
-                _latestAnsweredAt = time.GetTimestamp();
-            }
-
-            var leaderAddress = _discovery.LeaderAddress;
-            var (best, commitIndex) = leaderAddress is null ? default : _claims.GetValueOrDefault(leaderAddress);
-            SetCurrent(best is null || IsSuperseded(best) ? null : Confirm(leaderAddress!, best, commitIndex));
+            ChooseLeader();
         }
     }
+
+    private void RetryFailedLeader()
+    {
+        lock (_gate)
+        {
+            _failed = null;
+            ChooseLeader();
+        }
+    }
+
+    private void ChooseLeader()
+    {
+        var address = _discovery.LeaderAddress;
+        var (claim, info, _) = address is null ? default : _answers.GetValueOrDefault(address);
+        var leader = claim is null || IsSuperseded(claim) ? null : Confirm(address!, claim, info);
+        SetCurrent(leader == _failed ? null : leader);
+    }
+
+    // A leader that hands over, or has learned of its successor, still finishes its requests.
+    private bool HasVanished(Leader leader, NodeInfo successor) =>
+        !_answers.TryGetValue(_latestPolledAt!, out var last)
+        || time.GetElapsedTime(last.At) > VanishedAfter + (last.Info.Version is null ? default : NodeInfo.MaxHoldTime)
+        || (successor.IsForcedLeader && successor.Term > leader.Term && last.Info.Term == leader.Term);
 
     // A partitioned leader keeps claiming its term, even while its successor is briefly unreachable. Terms start over
     // only in a cluster that was wiped, whose previous leader then reports a lower term itself, or retires.
@@ -198,21 +255,20 @@ internal sealed class LeaderTracker(
         && claim.Term < latest.Term
         && claim.NodeId != latest.NodeId;
 
-    private Leader Confirm(Uri polledAt, LeaderClaim claim, long commitIndex)
+    private Leader Confirm(Uri polledAt, LeaderClaim claim, NodeInfo info)
     {
         if (_latest is null || _latest.Retired.IsCancellationRequested || _latest.Claim != claim)
         {
-            _latest?.HasVanished = time.GetElapsedTime(_latestAnsweredAt) > VanishedAfter;
+            _latest?.HasVanished = HasVanished(_latest, info);
 
             // The callbacks run on the thread pool, outside the lock.
             _retirement.CancelAfter(TimeSpan.Zero);
             _retirement = new CancellationTokenSource(Timeout.InfiniteTimeSpan, time);
             _latest = new Leader(claim, _retirement.Token);
-            _latestAnsweredAt = time.GetTimestamp();
             logger.LeaderFound(claim.NodeId, claim.Term);
         }
 
-        _latest.CommitIndex = commitIndex;
+        _latest.CommitIndex = info.CommitIndex;
         _latestPolledAt = polledAt;
         _retirement.CancelAfter(options.LeaderTimeout + PollTimeout);
         return _latest;

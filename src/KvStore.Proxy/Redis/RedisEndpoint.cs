@@ -115,8 +115,10 @@ internal sealed class RedisEndpoint(
         await using (listener)
         {
             const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing;
+            var warmingUp = new FollowerWarmUp(tracker, Tunnels, time).RunAsync(Stopping);
             await listener.AcceptAsync(OnAccepted, logger, Stopping).ConfigureAwait(Quietly);
             await listener.UnbindAsync();
+            await warmingUp.ConfigureAwait(Quietly);
             await Task.WhenAll(_sessions.Values).WaitAsync(DrainTimeout, time).ConfigureAwait(Quietly);
             foreach (var session in _sessions.Keys)
             {

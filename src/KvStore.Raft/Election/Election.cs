@@ -6,6 +6,7 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
     private readonly Dictionary<Peer, VoteResponse> _votes = [];
     private readonly List<GrantedLease> _previousLeases = []; // Of this node and its voters, when they voted.
     private LeaderChange _change = LeaderChange.Unknown; // The reason for the latest campaign.
+    private TimeSpan _campaignedAt;
     private TimeSpan _campaignDeadline;
     private TimeSpan _awaitsOutcomeUntil = TimeSpan.MinValue; // Of the campaign that has this node's vote.
     private TimeSpan? _activeSince; // A peer that has answered no pre-vote since then is not expected to vote.
@@ -39,7 +40,7 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
         }
 
         state.Cooldowns.OnTermEnding(sourceId);
-        timer.OnLeaderLost(timer.LeaderLoss);
+        timer.OnTermEnding();
         state.EnterTerm(term);
     }
 
@@ -140,7 +141,7 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
         // After a split vote, waiting for the failed leader's would prolong the failover. Its other messages prove
         // nothing, because it may be able to send but not to receive.
         var outstanding = state.Peers.Where(other => !_votes.ContainsKey(other)
-            && (_activeSince is null || (other.IsConnected && other.LastPreVoteResponseAt > _activeSince)));
+            && (_activeSince is null || (other.IsConnected && other.LastPreVoteResponseAt >= _activeSince)));
         if (!state.Quorum.CanElect(granted.Concat(outstanding)))
         {
             AbandonCampaign();
@@ -158,8 +159,7 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
             $"Election Safety: term {state.Term} already has a leader, or this node has not voted for itself.");
         state.IsCandidate = false;
         state.Leader = new LeaderState(state, membership, snapshots, [.. _previousLeases], _change);
-        timer.OnElected();
-        state.Leader.Start(peerClocks);
+        state.Leader.Start(peerClocks, timer.OnElected(_campaignedAt));
     }
 
     /// <summary>Becomes a candidate in a new term, and requests votes once its own vote is persisted.</summary>
@@ -167,11 +167,13 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
     public void Campaign(LeaderChange? transfer = null, long minTerm = 0)
     {
         _change = transfer ?? timer.LeaderLoss ?? new(LeaderChangeReason.NoLeader, "the cluster had no leader");
-        _activeSince = transfer is null ? state.Now - state.Timeouts.Inactivity : null;
+        var outageStartedAt = TimeSpans.Max(timer.FirstRoundAt ?? state.Now, state.Now - state.Timeouts.Inactivity);
+        _activeSince = transfer is null ? outageStartedAt : null;
         var nextTerm = Math.Max(state.Term, _highestPreVoteTerm) + 1;
         BecomeFollower(Math.Max(nextTerm, minTerm), state.Options.NodeId);
         VoteFor(state.Options.NodeId);
         state.IsCandidate = true;
+        _campaignedAt = state.Now;
         _campaignDeadline = state.Now + RaftState.ResponseTimeout;
         _votes.Clear();
         _previousLeases.Clear();
@@ -200,6 +202,6 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
     private void AbandonCampaign()
     {
         state.IsCandidate = false;
-        timer.Reset(TimeSpan.Zero);
+        timer.OnCampaignFailed();
     }
 }

@@ -3,16 +3,30 @@ namespace KvStore.Raft;
 /// <summary>Decides when a node gives up on its leader and sends the next round of pre-votes (Rules 2 and 4).</summary>
 internal sealed class ElectionTimer(RaftState state)
 {
-    /// <summary>Replaces the longer election timeout when no leader is known or connected.</summary>
-    public static readonly TimeSpan NoLeaderTimeout = RaftTimeouts.Min;
+    /// <summary>How long a node waits for a leader after it has started, or has entered a new term.</summary>
+    public static readonly TimeSpan NoLeaderTimeout = TimeSpan.FromSeconds(1.5);
+
+    private static readonly TimeSpan MaxPreVoteInterval = TimeSpan.FromSeconds(1);
 
     // A peer that can never win keeps sending pre-votes, so what it can cost this node is bounded.
     private bool _hasPostponedRound;
     private bool _hasConceded; // Since the last timeout began.
     private LeaderChange? _leaderLoss;
+    private TimeSpan? _leaderLostAt;
 
     /// <summary>The time between pre-vote rounds, and also the maximum jitter that is added to a timeout.</summary>
-    public TimeSpan PreVoteInterval => state.Timeouts.Heartbeat;
+    /// <remarks>It follows the last leader's lease, so that a round has time to finish on slow links.</remarks>
+    public TimeSpan PreVoteInterval
+    {
+        get;
+        private set => field = TimeSpans.Min(TimeSpans.Max(value, RaftTimeouts.Heartbeat), MaxPreVoteInterval);
+    } = MaxPreVoteInterval;
+
+    /// <summary>When this node last knew of a working leader. Earlier pre-votes were about another outage.</summary>
+    public TimeSpan LeaderSeenAt { get; private set; } = TimeSpan.MinValue;
+
+    /// <summary>When this node first asked for pre-votes after that; null if it has not.</summary>
+    public TimeSpan? FirstRoundAt { get; private set; }
 
     /// <summary>When the next round of pre-votes is due; null until the first timeout is scheduled.</summary>
     public TimeSpan? NextPreVoteAt { get; private set; }
@@ -26,7 +40,14 @@ internal sealed class ElectionTimer(RaftState state)
         : _leaderLoss;
 
     /// <summary>Forgets the loss that this node's election has made up for.</summary>
-    public void OnElected() => _leaderLoss = null;
+    /// <param name="campaignedAt">The start of an election that needed no pre-vote.</param>
+    public ElectionTimes OnElected(TimeSpan campaignedAt)
+    {
+        var startedAt = FirstRoundAt ?? campaignedAt;
+        var times = new ElectionTimes(TimeSpans.Min(_leaderLostAt ?? startedAt, startedAt), startedAt);
+        ForgetLoss();
+        return times;
+    }
 
     /// <summary>Restarts the timeout after a message from the current term's leader.</summary>
     /// <param name="hasMajority">
@@ -37,19 +58,9 @@ internal sealed class ElectionTimer(RaftState state)
         state.IsCandidate = false;
         if (hasMajority)
         {
-            state.LastLeaderContactAt = state.Now;
-            _leaderLoss = null;
-            IsPreCandidate = false;
-
-            // The preferred leader keeps sending pre-votes, to find out whether it could reach a majority as leader.
-            if (!state.IsPreferredLeader)
-            {
-                Reset(state.Timeouts.Election);
-            }
-            else if (NextPreVoteAt > state.Now + PreVoteInterval)
-            {
-                ExpireNow(); // This node has just become the preferred leader.
-            }
+            ForgetLoss();
+            PreVoteInterval = state.Follower!.LeaseDuration;
+            RestartTimeout(state.Now);
         }
         else if (state.LastLeaderContactAt is not null)
         {
@@ -57,35 +68,54 @@ internal sealed class ElectionTimer(RaftState state)
         }
     }
 
-    /// <summary>Treats a connected leader as absent until its next heartbeat, and starts a round soon.</summary>
+    /// <inheritdoc cref="RaftNode.ObserveLeaderTraffic"/>
+    public void OnLeaderTraffic(TimeSpan receivedAt)
+    {
+        // The driver's estimate of one arrival varies. Once the timeout is over, that must not restart the rounds.
+        var isRecent = state.Now - receivedAt < state.Follower?.ElectionTimeout;
+        if (isRecent && receivedAt > state.LastLeaderContactAt && receivedAt < LeaderSeenAt + state.Timeouts.Inactivity)
+        {
+            RestartTimeout(receivedAt);
+        }
+    }
+
+    /// <summary>Treats the leader as absent until its next heartbeat, and starts a round in this node's turn.</summary>
     public void GiveUpOnLeader(LeaderChange reason)
     {
         _leaderLoss = reason;
+        _leaderLostAt ??= state.Now;
         state.LastLeaderContactAt = null;
-        Reset(TimeSpan.Zero);
+        Schedule(state.Now + GetTurnDelay());
     }
 
-    /// <summary>Starts the shorter timeout, because the leader has disconnected or its term is over.</summary>
-    public void OnLeaderLost(LeaderChange? reason)
+    /// <summary>Gives the node that has started the next term time to win it.</summary>
+    public void OnTermEnding()
     {
-        _leaderLoss = reason;
+        _leaderLoss = LeaderLoss;
         state.LastLeaderContactAt = null;
         Reset(NoLeaderTimeout);
     }
 
-    /// <summary>
-    /// Postpones the timeouts by the duration of a local process pause. The peers only appear silent because their
-    /// messages have not been read yet.
-    /// </summary>
-    public void OnProcessPause(TimeSpan duration)
+    /// <summary>Starts over with more jitter, because the candidates may have been too close together.</summary>
+    public void OnCampaignFailed()
     {
-        foreach (var peer in state.Roster.All)
-        {
-            peer.LastContactAt += duration;
-        }
+        Reset(TimeSpan.Zero);
+        PreVoteInterval *= 2;
+    }
 
+    /// <summary>
+    /// Postpones the timeout by a time in which this node has not run. The leader's messages may be waiting to be read,
+    /// or the leader has been held up by the same cause.
+    /// </summary>
+    public void Postpone(TimeSpan duration)
+    {
         state.LastLeaderContactAt += duration;
-        NextPreVoteAt += duration;
+
+        // The preferred leader's rounds depose no active leader, and on a slow disk they would never be due.
+        if (!state.IsPreferredLeader || state.LastLeaderContactAt is null)
+        {
+            NextPreVoteAt += duration;
+        }
     }
 
     /// <summary>Schedules the round after the one that starts now.</summary>
@@ -93,6 +123,15 @@ internal sealed class ElectionTimer(RaftState state)
     {
         NextPreVoteAt = state.Now + PreVoteInterval;
         _hasPostponedRound = false;
+        if (!state.HasActiveLeader)
+        {
+            _leaderLostAt ??= state.LastLeaderContactAt;
+            FirstRoundAt ??= state.Now;
+        }
+        else if (state.LastLeaderContactAt + state.Follower?.ElectionTimeout is { } turnAt && turnAt < NextPreVoteAt)
+        {
+            NextPreVoteAt = turnAt; // The preferred leader must not miss its turn between two of its rounds.
+        }
     }
 
     /// <summary>Gives way to a peer that has this node's pre-vote, so that the two do not split the vote.</summary>
@@ -116,14 +155,65 @@ internal sealed class ElectionTimer(RaftState state)
         }
     }
 
+    /// <summary>Whether a peer's turn comes before this node's: the preferred leader's first, then by ID.</summary>
+    public bool GoesFirst(Peer peer)
+    {
+        var preferredId = state.PreferredLeaderId;
+        return peer.Id == preferredId
+            || (state.Options.NodeId != preferredId && string.CompareOrdinal(peer.Id, state.Options.NodeId) < 0);
+    }
+
     /// <summary>Makes the next round of pre-votes due at once.</summary>
     public void ExpireNow() => NextPreVoteAt = state.Now;
 
     /// <summary>Schedules the next round after a timeout plus jitter, and ends the current one.</summary>
-    public void Reset(TimeSpan timeout)
+    public void Reset(TimeSpan timeout) =>
+        Schedule(state.Now + timeout + (state.Random.NextDouble() * PreVoteInterval));
+
+    private void ForgetLoss()
     {
-        var jitter = state.Random.NextDouble() * PreVoteInterval;
-        NextPreVoteAt = state.Now + timeout + jitter;
+        LeaderSeenAt = state.Now;
+        _leaderLoss = null;
+        _leaderLostAt = null;
+        FirstRoundAt = null;
+    }
+
+    private void RestartTimeout(TimeSpan contactAt)
+    {
+        state.LastLeaderContactAt = contactAt;
+
+        // The preferred leader keeps sending pre-votes, to find out whether it could reach a majority as leader.
+        if (!state.IsPreferredLeader)
+        {
+            Schedule(contactAt + state.Follower!.ElectionTimeout + GetTurnDelay());
+        }
+        else
+        {
+            Schedule(NextPreVoteAt <= state.Now + PreVoteInterval ? NextPreVoteAt.Value : state.Now);
+        }
+    }
+
+    // The followers lose their leader at the same moment, so they take turns. A turn is a quarter of the lease, which
+    // exceeds a round trip. A random delay would have to be much longer to do as well.
+    private TimeSpan GetTurnDelay()
+    {
+        var rank = 0;
+        foreach (var peer in state.Peers)
+        {
+            if (peer is { IsConnected: true, Role: not MemberRole.Learner }
+                && peer != state.Follower!.Leader
+                && GoesFirst(peer))
+            {
+                rank++;
+            }
+        }
+
+        return rank * state.Follower!.LeaseDuration / 4;
+    }
+
+    private void Schedule(TimeSpan roundAt)
+    {
+        NextPreVoteAt = roundAt;
         IsPreCandidate = false;
         _hasPostponedRound = false;
         _hasConceded = false;

@@ -10,4 +10,7 @@ public sealed record LeaderChange(LeaderChangeReason Reason, string Description)
     /// <summary>Stands in for the reason that a node of an earlier release does not give.</summary>
     public static readonly LeaderChange Unknown =
         new(LeaderChangeReason.Unknown, "a node of an earlier release decided so, and gave no reason");
+
+    /// <summary>Returns whether the previous leader is known not to have handed over.</summary>
+    public bool IsForced() => Reason is >= LeaderChangeReason.NoLeader and <= LeaderChangeReason.HungDisk;
 }

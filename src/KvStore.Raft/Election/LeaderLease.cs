@@ -9,22 +9,36 @@ namespace KvStore.Raft;
 internal sealed class LeaderLease(RaftState state, LeaderState leader, List<GrantedLease> previousLeases)
 {
     /// <summary>
-    /// How long the leader uses a lease, from when it sent the request. It exceeds the heartbeat interval, so that an
-    /// idle leader keeps its lease.
-    /// </summary>
-    internal static readonly TimeSpan Duration = TimeSpan.FromSeconds(1.25);
-
-    /// <summary>
-    /// How long a follower honours a lease, from when it received the request. It is below the shortest election
-    /// timeout, so that the lease of a crashed leader does not prolong the failover.
-    /// </summary>
-    internal static readonly TimeSpan GrantDuration = TimeSpan.FromSeconds(1.4);
-
-    /// <summary>
-    /// The fraction by which a monotonic clock may run fast or slow. <see cref="Duration"/> on the slowest such clock
-    /// elapses before <see cref="GrantDuration"/> on the fastest.
+    /// The fraction by which a monotonic clock may run fast or slow. A lease on the slowest such clock elapses before
+    /// its grant on the fastest.
     /// </summary>
     internal const double MaxClockDrift = 0.05;
+
+    /// <summary>
+    /// The lease on a network without delay. The successor of a crashed leader waits for it, whereas a lower value
+    /// costs more heartbeats, and makes reads wait whenever the leader has stalled for that long.
+    /// </summary>
+    internal static readonly TimeSpan MinDuration = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>The longest lease, and the only one of a release before format 8. It must never grow.</summary>
+    internal static readonly TimeSpan MaxDuration = TimeSpan.FromSeconds(1.25);
+
+    private const double GrantFactor = 1.12; // At least (1 + MaxClockDrift) / (1 - MaxClockDrift).
+    private const int RoundTripsPerLease = 4;
+    private const double SampleWeight = 1.0 / 8; // As for TCP's smoothed round-trip time (RFC 6298).
+
+    private double _roundTripMs;
+    private long _grantedRequestMs; // The latest request that a commit quorum has granted.
+
+    /// <summary>
+    /// The value for <see cref="AppendEntries.LeaseDurationMs"/>. A lease must outlast its own renewal, which takes a
+    /// round trip to the commit quorum, including any fsync on the way.
+    /// </summary>
+    public int DurationMs => (int)Math.Min(
+        MinDuration.TotalMilliseconds + (RoundTripsPerLease * _roundTripMs), MaxDuration.TotalMilliseconds);
+
+    /// <summary>Whether even the longest lease would have expired, so that another node may be leading.</summary>
+    public bool IsOverdue => state.Now.TotalMilliseconds - _grantedRequestMs >= MaxDuration.TotalMilliseconds;
 
     /// <summary>Whether an earlier leader may still be serving reads, so that nothing may be committed.</summary>
     public bool IsPreviousLeaseActive => previousLeases.Count > 0;
@@ -48,24 +62,49 @@ internal sealed class LeaderLease(RaftState state, LeaderState leader, List<Gran
     {
         get
         {
-            var requestMs = state.Quorum.GetCommitQuorumValue(
-                leader.Followers, static follower => follower.LastResponse?.LeaseRequestMs ?? 0);
-            if (requestMs == long.MaxValue)
+            var endMs = state.Quorum.GetCommitQuorumValue(leader.Followers, GetLeaseEndMs);
+            if (endMs == long.MaxValue)
             {
                 // No other node can be elected without this node's vote.
                 return leader.HasCommittedInTerm ? TimeSpan.MaxValue : TimeSpan.MinValue;
             }
 
-            return requestMs > 0 ? TimeSpan.FromMilliseconds(requestMs) + Duration : TimeSpan.MinValue;
+            return endMs > 0 ? TimeSpan.FromMilliseconds(endMs) : TimeSpan.MinValue;
         }
     }
 
-    /// <summary>Forgets the previous leases that have expired or that their holders have given up.</summary>
+    /// <summary>Returns the duration that a message states. A release before format 8 states none.</summary>
+    public static TimeSpan GetDuration(int statedMs) =>
+        statedMs > 0 ? TimeSpans.Min(TimeSpan.FromMilliseconds(statedMs), MaxDuration) : MaxDuration;
+
+    /// <summary>Returns for how long a follower honours a lease, from when it has received the request.</summary>
+    public static TimeSpan GetGrantDuration(TimeSpan lease) => GrantFactor * lease;
+
+    /// <summary>Measures the round trip, and forgets the previous leases that are over or given up.</summary>
     public void Tick()
     {
+        MeasureRoundTrip();
         if (previousLeases.Count > 0)
         {
             previousLeases.RemoveAll(lease => state.Now >= lease.ExpiresAt || IsGivenUp(lease));
+        }
+    }
+
+    // The duration is the one that the follower has granted, because this leader may be asking for another by now.
+    private static long GetLeaseEndMs(Progress follower) => follower.LastResponse is { LeaseRequestMs: > 0 } granted
+        ? granted.LeaseRequestMs + (long)GetDuration(granted.LeaseDurationMs).TotalMilliseconds
+        : 0;
+
+    private void MeasureRoundTrip()
+    {
+        var nowMs = (long)state.Now.TotalMilliseconds;
+        var requestMs = Math.Min(nowMs, state.Quorum.GetCommitQuorumValue(
+            leader.Followers, static follower => follower.LastResponse?.LeaseRequestMs ?? 0));
+        if (requestMs > _grantedRequestMs)
+        {
+            var sampleMs = Math.Min(nowMs - requestMs, MaxDuration.TotalMilliseconds);
+            _roundTripMs += SampleWeight * (sampleMs - _roundTripMs);
+            _grantedRequestMs = requestMs;
         }
     }
 

@@ -8,6 +8,7 @@ internal sealed class PreVoting(
     RaftState state, ElectionTimer timer, Election election, Membership membership, SnapshotTransfer snapshots)
 {
     private static readonly TimeSpan MaxChunkInterval = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan RequestIdResolution = TimeSpan.FromMilliseconds(1);
 
     private readonly Dictionary<Peer, PreVoteResult> _preVotes = [];
 
@@ -72,7 +73,7 @@ internal sealed class PreVoting(
         }
     }
 
-    /// <summary>Shortens the timeout if the leader has disconnected, or sends a pre-vote to a new connection.</summary>
+    /// <summary>Gives up on a leader that has disconnected, or sends a pre-vote to a new connection.</summary>
     public void OnConnectionChanged(Peer peer)
     {
         if (!peer.IsMember)
@@ -88,7 +89,7 @@ internal sealed class PreVoting(
         // A former leader that keeps connecting and disconnecting must not postpone the election each time.
         if (!peer.IsConnected && state.Follower?.Leader == peer && state.LastLeaderContactAt is not null)
         {
-            timer.OnLeaderLost(new(LeaderChangeReason.Disconnected, $"the connection to {peer.Id} closed"));
+            timer.GiveUpOnLeader(new(LeaderChangeReason.Disconnected, $"the connection to {peer.Id} closed"));
         }
         else if (timer.IsPreCandidate && peer.IsMember)
         {
@@ -114,7 +115,7 @@ internal sealed class PreVoting(
         var isUpToDate = election.IsUpToDate(request.LastPosition);
         if (couldVote && isUpToDate)
         {
-            timer.OnPreVoteGranted(WinsTie(peer, request));
+            timer.OnPreVoteGranted(state.Log.LastPosition.IsOlderThan(request.LastPosition) || timer.GoesFirst(peer));
         }
 
         state.Output.Send(peer, new PreVoteResponse(
@@ -166,11 +167,6 @@ internal sealed class PreVoting(
         }
     }
 
-    private bool WinsTie(Peer peer, PreVote request) => state.Log.LastPosition.IsOlderThan(request.LastPosition)
-        || peer.Id == state.PreferredLeaderId
-        || (state.Options.NodeId != state.PreferredLeaderId
-            && string.CompareOrdinal(peer.Id, state.Options.NodeId) < 0);
-
     private void OnPreVotesChanged()
     {
         if (!timer.IsPreCandidate || state.IsCandidate || election.IsAwaitingOutcome)
@@ -209,7 +205,9 @@ internal sealed class PreVoting(
 
     private void MaybeCampaign()
     {
+        // With the grants of the previous election, a single broken connection would depose its winner.
         var voters = GetRecentPreVotes()
+            .Where(preVote => _preVotes[preVote.Peer].SentAt + RequestIdResolution > timer.LeaderSeenAt)
             .Where(preVote => election.IsFromVoter(preVote.Peer, preVote.Response))
             .ToList();
         var granted = voters.FindAll(preVote => preVote.Response.IsGranted).ConvertAll(preVote => preVote.Peer);

@@ -27,8 +27,8 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
     public MemberChangeRefusal? Remove(string nodeId) => Accept(new Request(nodeId, Url: null));
 
     /// <summary>Logs an accepted request, or the next step of a change that is ready for it.</summary>
-    /// <param name="isHeartbeat">Whether to look for work although no change is in progress.</param>
-    public void Tick(bool isHeartbeat)
+    /// <param name="isCheckDue">Whether to look for work although no change is in progress.</param>
+    public void Tick(bool isCheckDue)
     {
         if (_request is { } request)
         {
@@ -39,7 +39,7 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
             }
         }
 
-        var mayHaveWork = isHeartbeat || state.Quorum.IsJoint || state.Quorum.HasLearners;
+        var mayHaveWork = isCheckDue || state.Quorum.IsJoint || state.Quorum.HasLearners;
         if (mayHaveWork && IsConfigCommitted && !leader.Transfer.IsTargetCampaigning)
         {
             _ = TryListStore() || TryLeaveJointConfig() || TryPromoteLearner() || TryRecordAddresses();

@@ -109,6 +109,7 @@ internal sealed class EntrySender(RaftState state, LeaderState leader, SnapshotT
                 leader.Followers,
                 static follower => follower.Peer.Role == MemberRole.Learner ? 0 : follower.Visible.UpTo),
             LeaseRequestMs = leader.Lease.RequestMs,
+            LeaseDurationMs = leader.Lease.DurationMs,
             Health = state.Health,
         };
     }

@@ -13,9 +13,19 @@ internal sealed class FollowerState(
     private long _leaderCommitIndex;
     private long _readIndexRound;
     private long _leaseRequestMs;
+    private int _leaseDurationMs;
     private IReadOnlyList<long> _followerVisibleIndexes = [];
 
     public Peer Leader => leader;
+
+    /// <summary>The lease that the leader has last asked for, which tells how long its round trips take.</summary>
+    public TimeSpan LeaseDuration => LeaderLease.GetDuration(_leaseDurationMs);
+
+    /// <summary>How long the leader may be silent. Lost packets are resent later on a slower link.</summary>
+    /// <remarks>A leader before format 8 sends one heartbeat a second, and nothing while it is busy.</remarks>
+    public TimeSpan ElectionTimeout => leader.Format < FormatVersions.FitnessReports
+        ? TimeSpans.Max(state.Timeouts.Election, state.Timeouts.Inactivity)
+        : state.Timeouts.Election + LeaseDuration - LeaderLease.MinDuration;
 
     public NodeHealth LeaderHealth { get; private set; }
 
@@ -70,18 +80,17 @@ internal sealed class FollowerState(
     /// <summary>Appends the entries if they continue the local log without a gap (Rule 6).</summary>
     public void HandleAppendEntries(AppendEntries message)
     {
+        if (message.LeaseRequestMs > _leaseRequestMs)
+        {
+            GrantLease(message);
+        }
+
         timer.OnLeaderContact(message.HasMajority);
 
         // Before the probe or just after a process pause, the message may be too old for its time to be trusted.
         if (_isProbed && (state.Now > state.BacklogEndsAt || state.Clock.IsPlausible(message.ClusterTimeMs, state.Now)))
         {
             state.Clock.ObserveLeaderTime(message.ClusterTimeMs, state.Now);
-        }
-
-        if (message.LeaseRequestMs > _leaseRequestMs)
-        {
-            _leaseRequestMs = message.LeaseRequestMs;
-            state.GrantedLease = new GrantedLease(leader.Id, state.Now + LeaderLease.GrantDuration);
         }
 
         _leaderCommitIndex = Math.Max(_leaderCommitIndex, message.CommitIndex);
@@ -149,10 +158,27 @@ internal sealed class FollowerState(
             IsStopping = state.IsStopping,
             IsApplyBehind = state.IsApplyBehind,
             LeaseRequestMs = _leaseRequestMs,
+            LeaseDurationMs = _leaseDurationMs,
             Health = state.Health,
         });
         _needsResponse = false;
         _pendingProbeNumber = 0;
+    }
+
+    // A grant never shortens an earlier one, on which the leader keeps counting if this one's response is lost.
+    // The request proves that the lease of any other node is over.
+    private void GrantLease(AppendEntries request)
+    {
+        _leaseRequestMs = request.LeaseRequestMs;
+        _leaseDurationMs = request.LeaseDurationMs;
+        var expiresAt = state.Now + LeaderLease.GetGrantDuration(LeaseDuration);
+        var earlier = state.GrantedLease;
+        if (earlier.ExpiresAt > expiresAt && (earlier.HolderId ?? leader.Id) == leader.Id)
+        {
+            expiresAt = earlier.ExpiresAt;
+        }
+
+        state.GrantedLease = new GrantedLease(leader.Id, expiresAt);
     }
 
     // A probe response lists all entries that are visible out of order; other responses list only those of this step.

@@ -15,16 +15,19 @@ internal sealed class LeaderState(
 {
     private static readonly TimeSpan QuorumLossTimeout = TimeSpan.FromSeconds(1);
 
-    // A term starts with frequent heartbeats, from which the previous leader learns the outcome of its last writes.
-    private static readonly TimeSpan InitialHeartbeatInterval = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan InitialHeartbeatPeriod = TimeSpan.FromSeconds(3);
+    // The leader's periodic checks, each of which comes with a heartbeat. They are frequent at the start of a term,
+    // because the previous leader learns the outcome of its last writes from those heartbeats.
+    private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan InitialCheckInterval = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan InitialPeriod = TimeSpan.FromSeconds(3);
 
     private readonly RebuildGrants _rebuildGrants = new(state);
     private readonly TimeSpan _electedAt = state.Now;
     private Progress[] _followers = [.. state.Peers.Select(peer => new Progress(peer))];
     private TimeSpan _lastCommitQuorumAt = state.Now;
-    private TimeSpan _nextHeartbeatAt = state.Now;
-    private long _lastIndexAtPreviousHeartbeat;
+    private TimeSpan _nextCheckAt = state.Now;
+    private TimeSpan _nextHeartbeatAt = state.Now; // Never after the next check.
+    private long _lastIndexAtPreviousCheck;
 
     /// <summary>The progress of each peer, in their order. The array is replaced when the peers change.</summary>
     public Progress[] Followers => _followers;
@@ -51,7 +54,7 @@ internal sealed class LeaderState(
     /// <summary>Whether an entry of this term is committed, and with it all entries of earlier terms.</summary>
     public bool HasCommittedInTerm => state.CommitIndex >= TermStartIndex;
 
-    public bool IsHeartbeatDue => state.Now >= _nextHeartbeatAt;
+    public bool IsCheckDue => state.Now >= _nextCheckAt;
 
     /// <summary>When the next heartbeat, held-back message, transfer deadline or lease expiry is due.</summary>
     public TimeSpan NextTimer => TimeSpans.Min(
@@ -108,7 +111,7 @@ internal sealed class LeaderState(
     /// Starts the term: sets the cluster time, appends the entry that commits the entries of earlier terms, and probes
     /// all followers (Rule 3).
     /// </summary>
-    public void Start(IEnumerable<ClockReading> peerClocks)
+    public void Start(IEnumerable<ClockReading> peerClocks, ElectionTimes times)
     {
         var wasClusterTimeKnown = state.Clock.InitializeAsLeader(peerClocks.Append(state.ClockReading), state.Now);
         if (!wasClusterTimeKnown)
@@ -120,7 +123,7 @@ internal sealed class LeaderState(
         state.ExclusionReason = null;
         state.Visibility.CancelLags();
         state.Cooldowns.OnLeaderKnown();
-        state.Output.Emit(new RaftEvent.BecameLeader(state.Term, change));
+        state.Output.Emit(new RaftEvent.BecameLeader(state.Term, change) { Times = times });
         membership.AppendInitialConfig();
         foreach (var follower in _followers)
         {
@@ -138,8 +141,8 @@ internal sealed class LeaderState(
     /// <summary>Whether a peer is connected, and this leader is too new to be sure of having heard from it.</summary>
     public bool IsInGracePeriod(Peer peer) => peer.IsConnected && state.Now - _electedAt < state.Timeouts.Inactivity;
 
-    /// <summary>Whether a follower has every entry that this leader had at its previous heartbeat.</summary>
-    public bool IsKeepingUp(Progress follower) => follower.MatchIndex >= _lastIndexAtPreviousHeartbeat;
+    /// <summary>Whether a follower has every entry that this leader had at its previous check.</summary>
+    public bool IsKeepingUp(Progress follower) => follower.MatchIndex >= _lastIndexAtPreviousCheck;
 
     /// <summary>Follows a change of the latest or the committed configuration.</summary>
     /// <param name="isChangeCommitted">Whether the next step of a membership change waits for this news.</param>
@@ -159,8 +162,15 @@ internal sealed class LeaderState(
             Tracker.SendProbe(added.Peer);
         }
 
-        _nextHeartbeatAt = isChangeCommitted ? state.Now : _nextHeartbeatAt;
+        if (isChangeCommitted)
+        {
+            _nextCheckAt = state.Now;
+            RequestHeartbeat();
+        }
     }
+
+    /// <summary>Makes the next heartbeat due at once.</summary>
+    public void RequestHeartbeat() => _nextHeartbeatAt = TimeSpans.Min(_nextHeartbeatAt, state.Now);
 
     /// <summary>Counts the followers on which an entry is persisted and visible. New members do not count.</summary>
     public int CountAcknowledgements(long index)
@@ -227,7 +237,7 @@ internal sealed class LeaderState(
         }
     }
 
-    /// <summary>Runs the heartbeat and its periodic checks if they are due, and drives a leadership transfer.</summary>
+    /// <summary>Runs the periodic checks and the heartbeat if they are due, and drives a leadership transfer.</summary>
     public void Tick()
     {
         Lease.Tick();
@@ -236,12 +246,12 @@ internal sealed class LeaderState(
             _lastCommitQuorumAt = state.Now;
         }
 
-        var isHeartbeatDue = IsHeartbeatDue;
-        MemberChanges.Tick(isHeartbeatDue);
-        if (isHeartbeatDue)
+        var isCheckDue = IsCheckDue;
+        MemberChanges.Tick(isCheckDue);
+        if (isCheckDue)
         {
-            var isNewTerm = state.Now - _electedAt < InitialHeartbeatPeriod;
-            _nextHeartbeatAt = state.Now + (isNewTerm ? InitialHeartbeatInterval : state.Timeouts.Heartbeat);
+            var isNewTerm = state.Now - _electedAt < InitialPeriod;
+            _nextCheckAt = state.Now + (isNewTerm ? InitialCheckInterval : CheckInterval);
             state.Clock.SlewTowards(EstimateWallClocks(), state.Now);
             membership.UpgradeFormat();
             if (HasCommittedInTerm)
@@ -249,7 +259,12 @@ internal sealed class LeaderState(
                 _rebuildGrants.Send(_followers); // Only now is the leader certain to know the current voters.
             }
 
-            _lastIndexAtPreviousHeartbeat = state.LastIndex;
+            _lastIndexAtPreviousCheck = state.LastIndex;
+        }
+
+        if (state.Now >= _nextHeartbeatAt)
+        {
+            _nextHeartbeatAt = TimeSpans.Min(state.Now + RaftTimeouts.Heartbeat, _nextCheckAt);
             BroadcastHeartbeat();
         }
 

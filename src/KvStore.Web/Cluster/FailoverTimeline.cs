@@ -11,7 +11,6 @@ public sealed class FailoverTimeline
 {
     private const int MaxEvents = 40;
 
-    private ClusterStatus? _previousView;
     private DateTimeOffset _now;
     private DateTimeOffset _startTime;
 
@@ -36,6 +35,9 @@ public sealed class FailoverTimeline
     /// </summary>
     public bool IsInProgress { get; private set; }
 
+    /// <summary>The latest failover that any node has reported, even if that node has since restarted.</summary>
+    public FailoverInfo? Last { get; private set; }
+
     /// <summary>Records that the cluster page has isolated the leader.</summary>
     public void RecordIsolation(PolledNode node, int seconds, DateTimeOffset now)
     {
@@ -52,6 +54,7 @@ public sealed class FailoverTimeline
     public void Update(ClusterStatus view, DateTimeOffset now)
     {
         _now = now;
+        Last = view.Nodes.Select(node => node.Status?.LastFailover).Append(Last).MaxBy(failover => failover?.StartedAt);
         if (_leader is { } knownLeader)
         {
             DetectLeaderLoss(view, knownLeader);
@@ -70,7 +73,6 @@ public sealed class FailoverTimeline
             DetectResumedWrites(view, _leader);
         }
 
-        _previousView = view;
         IsInProgress = IsInProgress && !IsComplete(view);
     }
 
@@ -113,7 +115,7 @@ public sealed class FailoverTimeline
             leader,
             $"The followers lose contact with `{leader.Id}`",
             $"Its heartbeats no longer reach {string.Join(", ", leaderless)}. {reachability} "
-            + "After an election timeout (1.5 to 2.5 s if the connection has closed), a follower starts a pre-vote.");
+            + "They elect another leader as soon as a majority has lost this one.");
     }
 
     private void DetectElection(ClusterStatus view, PolledNode leader)
@@ -146,9 +148,11 @@ public sealed class FailoverTimeline
 
         var previousTerm = previous.Status!.Term;
         var title = $"`{leader.Id}` becomes leader in term {status.Term}";
-        var wasLossObserved = HasEvent(FailoverEventKind.LeaderLost, previousTerm);
         var isDifferentNode = leader.Id != previous.Id;
-        if (!wasLossObserved && isDifferentNode && leader.Id == status.PreferredLeader)
+        var isFailback = status.LeaderChange?.Reason is null or "unknown" // An earlier release gives no reason.
+            ? isDifferentNode && leader.Id == status.PreferredLeader
+            : status.LeaderChange.Reason == "preferred";
+        if (isFailback)
         {
             Record(
                 FailoverEventKind.LeaderElected,
@@ -160,17 +164,15 @@ public sealed class FailoverTimeline
             return;
         }
 
-        var details = wasLossObserved
+        var failover = status.LastFailover?.Term == status.Term ? status.LastFailover : null;
+        var details = failover is not null
             ? "A majority voted for it, so its log contains every committed write."
             : $"`{previous.Id}` was the leader of term {previousTerm}.";
         Record(FailoverEventKind.LeaderElected, status.Term, leader, title, details);
         if (isDifferentNode)
         {
-            // A log cannot grow while its node has no leader. If the previous view caught the new leader in that state,
-            // its last index there is where the two logs diverge.
-            var statusBeforeElection = _previousView!.Find(leader.Id)?.Status;
             _deposedLeader = previous;
-            _lastCommonIndex = statusBeforeElection is { Leader: null } ? statusBeforeElection.LastIndex : null;
+            _lastCommonIndex = failover?.InheritedIndex;
             _divergentEntries = null;
         }
     }

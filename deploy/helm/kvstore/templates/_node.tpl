@@ -28,7 +28,9 @@ env:
   {{- end }}
   - {name: PREFERRED_LEADER, value: none}
   - {name: MAX_DELAY_MS, value: "0"}
-  - {name: ELECTION_TIMEOUT_MS, value: {{ .Values.electionTimeoutMs | default 2000 | int | quote }}}
+  {{- with .Values.electionTimeoutMs }}
+  - {name: ELECTION_TIMEOUT_MS, value: {{ . | int | quote }}}
+  {{- end }}
   - {name: ALLOW_FLUSH, value: {{ quote .Values.allowFlush }}}
   {{- with .Values.cache.size }}
   - {name: CACHE_SIZE_MB, value: {{ include "kvstore.mebibytes" . | quote }}}

@@ -1,0 +1,177 @@
+namespace KvStore.Tests.Simulation;
+
+/// <summary>How soon a failed leader is replaced, in virtual time, and that a working one is not (Rule 2).</summary>
+public sealed class FastFailoverTests
+{
+    [Theory]
+    [InlineData(3, false, 0.15)]
+    [InlineData(6, false, 0.15)]
+    [InlineData(3, true, 0.9)]
+    [InlineData(6, true, 0.9)]
+    public void One_election_replaces_a_failed_leader(int nodeCount, bool freezes, double maxSeconds)
+    {
+        for (var seed = 1; seed <= 20; seed++)
+        {
+            var cluster = new Scenario(writeQuorum: null, seed: seed, nodeCount: nodeCount);
+            cluster.Update("leader", KeyOperation.Increment, count: seed);
+            if (freezes)
+            {
+                cluster.World.GetMachine("leader").Pause(TimeSpan.FromSeconds(5));
+            }
+            else
+            {
+                cluster.Crash("leader");
+            }
+
+            cluster.Wait(maxSeconds);
+
+            Assert.True(cluster.GetRaft(cluster.Leader) is { Term: 2, IsCaughtUp: true }, $"Seed {seed}");
+        }
+    }
+
+    [Theory]
+    [InlineData(3, 1)]
+    [InlineData(6, 2)]
+    public void A_minority_that_loses_its_connections_deposes_nobody(int nodeCount, int brokenCount)
+    {
+        var cluster = new Scenario(writeQuorum: null, nodeCount: nodeCount);
+        for (var i = 1; i <= brokenCount; i++)
+        {
+            cluster.World.Network.BlockLink("leader", $"follower{i}", isSilent: false);
+        }
+
+        cluster.Wait(10);
+
+        Assert.All(cluster.World.Machines, machine => Assert.Equal(1, machine.Replica!.Raft.Term));
+    }
+
+    // The winner of the first election still has its grants when it loses the connection to the next leader.
+    [Fact]
+    public void The_pre_votes_of_an_earlier_election_do_not_count()
+    {
+        var cluster = new Scenario();
+        cluster.Crash("leader");
+        cluster.Wait(0.3);
+        Assert.Equal("follower1", cluster.Leader);
+        cluster.StartTransfer("follower2");
+        cluster.Wait(0.3);
+
+        cluster.World.Network.BlockLink("follower1", "follower2", isSilent: false);
+        cluster.Wait(2);
+
+        Assert.Equal(3, cluster.GetRaft("follower1").Term);
+    }
+
+    [Theory]
+    [InlineData(100)]
+    [InlineData(1_000)]
+    public void Distant_nodes_keep_their_leader_and_its_lease(int maxDelayMs)
+    {
+        var cluster = new Scenario(writeQuorum: null, nodeCount: 3);
+        for (var step = 1; step <= 4; step++)
+        {
+            cluster.World.Network.MaxDelayMs = maxDelayMs * step / 4;
+            cluster.Wait(2);
+        }
+
+        cluster.Wait(600);
+
+        Assert.Equal(1, cluster.GetRaft(cluster.Leader).Term);
+        Assert.InRange(cluster.GetRaft("leader").LeaseDuration.TotalMilliseconds, 1.25 * maxDelayMs, 1_250);
+    }
+
+    [Fact]
+    public void A_message_that_takes_longer_than_the_election_timeout_deposes_nobody()
+    {
+        var cluster = new Scenario(writeQuorum: null, nodeCount: 3);
+        cluster.World.Network.UplinkBytesPerSecond = 20;
+
+        cluster.Write("leader");
+        cluster.Wait(1.2);
+
+        Assert.True(cluster.LastIndexOf("follower1") < cluster.LastIndexOf("leader"));
+        Assert.Equal(1, cluster.GetRaft("follower1").Term);
+    }
+
+    [Fact]
+    public void A_leader_that_keeps_sending_bytes_but_no_heartbeat_is_replaced_in_the_end()
+    {
+        var cluster = new Scenario(writeQuorum: null, nodeCount: 3);
+        cluster.World.Network.UplinkBytesPerSecond = 1;
+
+        cluster.Write("leader");
+        cluster.Wait(5.5);
+
+        Assert.NotEqual("leader", cluster.Leader);
+    }
+
+    // The followers have just suspected the leader, so it has recently answered their pre-votes.
+    [Fact]
+    public void After_a_split_vote_no_candidate_waits_for_a_frozen_leader()
+    {
+        var splitCount = 0;
+        for (var seed = 1; seed <= 20; seed++)
+        {
+            var cluster = new Scenario(writeQuorum: null, seed: seed, nodeCount: 3);
+            foreach (var follower in cluster.World.Machines.Skip(1))
+            {
+                follower.Post(replica => replica.RaftNode.GiveUpOnLeader(LeaderChange.Unknown));
+                cluster.Wait(0.25);
+            }
+
+            cluster.World.GetMachine("leader").Pause(TimeSpan.FromSeconds(10));
+            cluster.World.Network.MaxDelayMs = 150;
+            cluster.World.Network.Filter = (_, _, message) => message is not PreVoteResponse;
+            cluster.Wait(1.5); // The rounds use up the tie-break.
+            cluster.World.Network.Filter = null;
+            cluster.Wait(3);
+
+            Assert.NotEqual("leader", cluster.Leader);
+            splitCount += cluster.GetRaft(cluster.Leader).Term > 2 ? 1 : 0;
+        }
+
+        Assert.NotEqual(0, splitCount);
+    }
+
+    [Fact]
+    public void Followers_with_fast_clocks_that_cannot_elect_a_leader_keep_to_their_interval()
+    {
+        var cluster = new Scenario();
+        cluster.Crash("follower4", "follower5");
+        cluster.World.Machines.ForEach(machine => machine.ClockDrift = LeaderLease.MaxClockDrift);
+        cluster.World.GetMachine("leader").Pause(TimeSpan.FromSeconds(10));
+        var rounds = 0;
+        cluster.World.Network.Filter = (from, to, message) =>
+        {
+            rounds += (from, to, message) is ("follower1", "follower2", PreVote) ? 1 : 0;
+            return true;
+        };
+
+        cluster.Wait(3);
+
+        Assert.InRange(rounds, 8, 11);
+    }
+
+    [Fact]
+    public void The_warm_up_runs_three_elections() => Assert.Equal(3, KvStore.Node.ElectionWarmUp.Run());
+
+    [Fact]
+    public void The_steps_of_a_failover_outlast_the_failback()
+    {
+        var cluster = new Scenario();
+        cluster.WaitForLeaseRenewal();
+        cluster.Crash("leader");
+        cluster.Wait(1);
+        var successor = cluster.World.Leader!;
+
+        cluster.Start("leader");
+        cluster.Wait(10);
+
+        Assert.Equal("leader", cluster.Leader);
+        Assert.Null(cluster.World.Leader!.Replica!.Failovers.Last);
+        var failover = successor.Replica!.Failovers.Last!;
+        Assert.Equal((2, "disconnected"), (failover.Term, failover.Cause.Reason));
+        Assert.Equal("lease wait", failover.Steps.MaxBy(step => step.Seconds)!.Name);
+        Assert.InRange(failover.Steps.Sum(step => step.Seconds), 0.1, 0.15);
+    }
+}

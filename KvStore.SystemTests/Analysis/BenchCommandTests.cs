@@ -64,6 +64,23 @@ public sealed partial class BenchCommandTests : IDisposable
         Assert.Matches($"│ 0 +│ 1 +│ follower[12] .*{reason}", writer.ToString());
     }
 
+    [Theory]
+    [InlineData("frozen")]
+    [InlineData("stopped")]
+    [InlineData("busy")]
+    [InlineData("tls")]
+    public async Task A_failover_causes_no_error_and_loses_nothing(string row)
+    {
+        var (console, writer) = RecordedConsole.Create();
+        using var folder = new TemporaryFolder();
+        var settings = new BenchSettings { Failover = true, Alone = true, Rows = row, Rounds = 1 };
+
+        await new BenchCommand(console).RunAsync(settings with { Output = folder.Path }, CancellationToken.None);
+
+        Assert.Matches("│ KvStore +(│ [0-9,]+ +){2}│ 0 +│ 0 +│", writer.ToString());
+        Assert.True(File.Exists(Path.Combine(folder.Path, "failover-3.png")));
+    }
+
     [Fact]
     public async Task Slow_shared_storage_causes_no_election_and_no_error()
     {

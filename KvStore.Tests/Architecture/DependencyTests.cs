@@ -55,7 +55,7 @@ public sealed partial class DependencyTests
         ["src/KvStore.Hosting"] = ". Publishing Compose Operations Resources",
         ["tools/KvStore.Cli"] = ". Commands Restore Import Infrastructure",
         ["tools/KvStore.Analysis"] = ". Quorum Common",
-        ["tools/KvStore.Benchmarks"] = ". Stores",
+        ["tools/KvStore.Benchmarks"] = ". Failover Stores",
     };
 
     public static TheoryData<string> Projects => [.. AllowedProjects.Keys];

@@ -45,6 +45,12 @@ internal sealed class BenchCommand(IAnsiConsole console)
             return 0;
         }
 
+        if (settings.Failover)
+        {
+            await Task.Run(() => new FailoverBenchmark(console, settings).Run(cancellationToken), cancellationToken);
+            return 0;
+        }
+
         if (settings.SlowDisk)
         {
             await new SlowDiskBenchmark(console, settings).RunAsync(cancellationToken);

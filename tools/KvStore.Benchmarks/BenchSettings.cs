@@ -35,6 +35,8 @@ internal sealed record BenchSettings : IToolSettings
 
     public bool SlowDisk { get; init; }
 
+    public bool Failover { get; init; }
+
     public int CpuPercent { get => _cpuPercent ?? 5; init => _cpuPercent = value; }
 
     public bool Alone { get; init; }
@@ -47,13 +49,13 @@ internal sealed record BenchSettings : IToolSettings
 
     public double Seconds
     {
-        get => _seconds ?? (Workloads ? 1 : Eviction ? 20 : SlowDisk ? 30 : 5);
+        get => _seconds ?? (Workloads ? 1 : Eviction ? 20 : SlowDisk ? 30 : Failover ? 3 : 5);
         init => _seconds = value;
     }
 
     public int Rounds
     {
-        get => _rounds ?? (Workloads || LargeData || Eviction || Shards ? 3 : 5);
+        get => _rounds ?? (Workloads || LargeData || Eviction || Shards ? 3 : Failover ? 20 : 5);
         init => _rounds = value;
     }
 
@@ -73,7 +75,7 @@ internal sealed record BenchSettings : IToolSettings
 
     public int Followers
     {
-        get => _followers ?? (LargeData || Eviction || Shards || Move || SlowDisk ? 2 : 5);
+        get => _followers ?? (LargeData || Eviction || Shards || Move || SlowDisk || Failover ? 2 : 5);
         init => _followers = value;
     }
 
@@ -138,6 +140,12 @@ internal sealed record BenchSettings : IToolSettings
             + "and cc. Defaults: 2 followers, and 30 seconds for each of the --rows "
             + $"{string.Join(',', SlowDiskBenchmark.Rows)}.",
             (settings, value) => settings with { SlowDisk = value })
+        .Add<bool>(
+            "--failover",
+            "Fail the leader, and measure how long clients wait and what is lost, alongside the --systems etcd,redis "
+            + "and any --baseline. Needs Linux. Defaults: 2 followers, a fault after 3 seconds, and 20 rounds of each "
+            + $"of the --rows {string.Join(',', FailoverBenchmark.Rows)}.",
+            (settings, value) => settings with { Failover = value })
         .Add<int>(
             "--cpu-percent PERCENT",
             "With --shards: the limit of each server process, as a percentage of one core. Default: 5.",
@@ -213,7 +221,7 @@ internal sealed record BenchSettings : IToolSettings
             (settings, value) => settings with { CacheSizeMb = value })
         .Add<string>(
             "--output DIRECTORY",
-            "With --workloads: directory for the tables and the plot. Default: analysis-results.",
+            "With --workloads or --failover: directory for the tables and the plot. Default: analysis-results.",
             (settings, value) => settings with { Output = value });
 
     /// <summary>Returns the workloads from which <c>--rows</c> selects.</summary>
@@ -252,6 +260,7 @@ internal sealed record BenchSettings : IToolSettings
             && !Directory.Exists(Path.Combine(path, "bullmq")) =>
             "--node-modules must be a directory that contains bullmq. Create it with: npm install bullmq ioredis",
         { Workloads: false } when Direct || WaitAof => "--direct and --waitaof need --workloads.",
+        { Failover: true } => FindFailoverError(),
         { SlowDisk: true } => FindSlowDiskError(),
         { Move: true }
             when Shards || Workloads || LargeData || Eviction || NewMember || Reads || CatchUp || Followers > 3 =>
@@ -272,6 +281,20 @@ internal sealed record BenchSettings : IToolSettings
         names?.Split(',').Except(knownNames).FirstOrDefault() is { } name
             ? $"{option} contains '{name}', which is not one of {string.Join(',', knownNames)}."
             : null;
+
+    private string? FindFailoverError() => this switch
+    {
+        _ when Workloads || LargeData || Eviction || NewMember || Shards || Move || Reads || CatchUp || SlowDisk
+            || _connections is not null
+            || (Plot ?? NodeModules) is not null || (CacheSizeMb ?? _cpuPercent ?? _keys ?? _valueBytes) is not null =>
+            "--failover takes only --rows, --rounds, --seconds, --followers, --systems, --alone, --baseline and "
+            + "--output.",
+        _ when !OperatingSystem.IsLinux() => "--failover needs Linux, for its signals and network namespaces.",
+        { Rows: not null } when IsSelected(FailoverBenchmark.CutOff) && !Environment.IsPrivilegedProcess =>
+            $"The row {FailoverBenchmark.CutOff} needs root, because it uses network namespaces.",
+        _ => FindUnknownName("--rows", Rows, FailoverBenchmark.Rows)
+            ?? FindUnknownName("--systems", Systems, FailoverBenchmark.Systems),
+    };
 
     private string? FindSlowDiskError() => this switch
     {

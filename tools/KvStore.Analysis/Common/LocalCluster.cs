@@ -154,7 +154,7 @@ public abstract class LocalCluster(string name, int followers) : IDisposable
     }
 
     /// <summary>Returns loopback endpoints whose ports are free. No port is returned twice.</summary>
-    protected static IPEndPoint[] AllocateEndPoints(int count)
+    public static IPEndPoint[] AllocateEndPoints(int count)
     {
         var listeners = IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpListeners();
         var usedPorts = listeners.Select(listener => listener.Port);

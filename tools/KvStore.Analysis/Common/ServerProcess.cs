@@ -41,6 +41,9 @@ public sealed class ServerProcess : IDisposable
     /// <summary>The server's process ID.</summary>
     public int Id => _process.Id;
 
+    /// <summary>Whether the server has ended.</summary>
+    public bool HasExited => _process.HasExited;
+
     /// <summary>The directory in which the server runs, and keeps its data.</summary>
     public string WorkingDirectory => _process.StartInfo.WorkingDirectory;
 

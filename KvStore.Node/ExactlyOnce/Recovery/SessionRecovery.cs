@@ -60,8 +60,11 @@ internal sealed class SessionRecovery(
         // If the requests were lost in this term, only the connection has failed. The earlier attempt may still have
         // commands on their way to this loop, so it needs a fence. An attempt of an earlier term is already refused
         // because of its term.
-        var isSameTerm = attempt.LostTerm >= attempt.Term;
-        if (!IsLeaderOf(attempt) || (isSameTerm && !fences.TryFenceBefore(attempt)))
+        var isSameTerm = attempt.LostTerm == attempt.Term;
+
+        // A leader that has been replaced without its knowledge lacks the receipts of its successors.
+        var isOutdated = attempt.LostTerm > attempt.Term;
+        if (!IsLeaderOf(attempt) || isOutdated || (isSameTerm && !fences.TryFenceBefore(attempt)))
         {
             complete(new RecoveryResult.Unavailable());
             return;

@@ -152,6 +152,25 @@ public sealed class FastFailoverTests
         Assert.InRange(rounds, 8, 11);
     }
 
+    // It would find no receipt, and could tell the client that a committed write was rejected.
+    [Fact]
+    public void A_replaced_leader_does_not_recover_the_requests_that_were_lost_with_its_successor()
+    {
+        var cluster = new Scenario(writeQuorum: null, nodeCount: 3);
+        cluster.Partition("leader | follower1 follower2");
+        cluster.Wait(0.3);
+        var session = new SimulatedProxySession(cluster.World, sessionId: 1);
+        session.Connect(cluster.World.GetMachine("follower1"));
+        session.LosesReplies = true;
+        session.Send(KeyOperation.Increment);
+        cluster.Wait(0.1);
+
+        session.Connect(cluster.World.GetMachine("leader"));
+        cluster.Wait(0.1);
+
+        Assert.Equal(1, cluster.World.Counts.Get("recovery Unavailable"));
+    }
+
     [Fact]
     public void The_warm_up_runs_three_elections() => Assert.Equal(3, KvStore.Node.ElectionWarmUp.Run());
 

@@ -56,6 +56,7 @@ internal static class FailoverPlot
         var loss = bar.Lost > 0 ? $", lost {bar.Lost:N0} writes" : "";
         var label = plot.Add.Text($" {bar.WaitsMs.Median:N0}{loss}", bar.WaitsMs.Max, y);
         label.LabelAlignment = Alignment.MiddleLeft;
+        label.LabelFontName = "DejaVu Sans";
         label.LabelFontSize = FontSize;
     }
 

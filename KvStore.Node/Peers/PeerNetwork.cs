@@ -29,7 +29,7 @@ internal sealed class PeerNetwork(PeerDirectory peers) : IPeerNetwork
         }
     }
 
-    /// <summary>Shows the peers that miss a heartbeat that this process runs. Thread-safe.</summary>
+    /// <summary>Sends a keep-alive to each peer whose heartbeat is overdue. Thread-safe.</summary>
     public void SendKeepAlives()
     {
         foreach (var peer in peers.All)
@@ -53,8 +53,8 @@ internal sealed class PeerNetwork(PeerDirectory peers) : IPeerNetwork
 
     /// <inheritdoc cref="PeerConnection.CheckKeepAlive"/>
     /// <param name="leaderId">Null while there is no leader.</param>
-    /// <param name="forcedTerm">That leader's term if its predecessor has not handed over; otherwise 0.</param>
-    public void CheckConnections(bool wasProcessPaused, string? leaderId, long forcedTerm = 0)
+    /// <param name="unplannedTerm">That leader's term if its predecessor has not handed over; otherwise 0.</param>
+    public void CheckConnections(bool wasProcessPaused, string? leaderId, long unplannedTerm = 0)
     {
         foreach (var peer in peers.All)
         {
@@ -67,7 +67,7 @@ internal sealed class PeerNetwork(PeerDirectory peers) : IPeerNetwork
         {
             var previous = peers.Find(_leaderId)?.Connection;
             previous?.AbortIfSilentFor(LeaderSilence);
-            previous?.AbortIfBeforeTerm(forcedTerm);
+            previous?.AbortIfBeforeTerm(unplannedTerm);
         }
 
         _leaderId = leaderId ?? _leaderId;

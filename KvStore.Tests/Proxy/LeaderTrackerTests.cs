@@ -94,7 +94,7 @@ public sealed class LeaderTrackerTests
         }
 
         await transfer;
-        Assert.Equal(("leader", false), (info.Role, info.IsForcedLeader));
+        Assert.Equal(("leader", false), (info.Role, info.IsUnplannedLeader));
         Assert.NotEqual(firstVersion, info.Version);
     }
 

@@ -55,18 +55,15 @@ public sealed class PeerSilenceTests
             new() { Size = 3, Settings = { ["WRITE_QUORUM"] = "1" } });
         var follower = cluster["follower1"].Services;
         var connection = follower.GetRequiredService<PeerDirectory>().Find("leader")!.Connection!;
-        var released = new TaskCompletionSource();
-        cluster.Leader.Services.GetRequiredService<Replica>().Post(_ => released.Task.Wait());
-        try
+        var loop = cluster.Leader.Services.GetRequiredService<ReplicationLoop>();
+
+        // Each attempt releases the loop by itself, well before the watchdog would end the process.
+        await Eventually.IsTrueAsync("keep-alives", () => loop.QueryAsync(_ =>
         {
             HashSet<long> arrivals = [];
-            await Eventually.IsTrueAsync(
-                "keep-alives", () => Task.FromResult(arrivals.Add(connection.LastReceivedAt) && arrivals.Count > 3));
-        }
-        finally
-        {
-            released.SetResult();
-        }
+            return SpinWait.SpinUntil(
+                () => arrivals.Add(connection.LastReceivedAt) && arrivals.Count > 3, TimeSpan.FromSeconds(4));
+        }));
     }
 
     private sealed class LoopbackPipe : IDuplexPipe

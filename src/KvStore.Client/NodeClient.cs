@@ -89,7 +89,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
             var info = await ClientJson.ReadAsync<NodeInfo>(response, token);
             var headers = response.Headers.NonValidated;
             info?.Version = headers.TryGetValues(NodeInfo.VersionHeaderName, out var version) ? $"{version}" : null;
-            info?.IsForcedLeader = headers.Contains(NodeInfo.ForcedHeaderName);
+            info?.IsUnplannedLeader = headers.Contains(NodeInfo.UnplannedHeaderName);
             info?.RedisListener = RedisListenerInfo.Parse(response.Headers);
             info?.WriteTimeout = headers.TryGetValues(NodeInfo.WriteTimeoutHeaderName, out var ms)
                 && uint.TryParse(ms.ToString(), CultureInfo.InvariantCulture, out var timeoutMs)

@@ -51,7 +51,8 @@ internal static class ClusterEndpoints
         var knownVersion = context.Request.Headers[NodeInfo.VersionHeaderName];
         if (long.TryParse(knownVersion, CultureInfo.InvariantCulture, out var version))
         {
-            context.Features.Get<IHttpMetricsTagsFeature>()?.MetricsDisabled = true; // It would look like a slow one.
+            // A held poll would count as a slow request.
+            context.Features.Get<IHttpMetricsTagsFeature>()?.MetricsDisabled = true;
             using var holding =
                 CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, lifetime.ApplicationStopping);
             await nodeStatus.WaitForNewsAsync(version, holding.Token);
@@ -67,9 +68,9 @@ internal static class ClusterEndpoints
         response.Headers[NodeInfo.WriteTimeoutHeaderName] = $"{(long)options.WriteTimeout.TotalMilliseconds}";
         var status = await nodeStatus.RefreshAsync();
         response.Headers[NodeInfo.VersionHeaderName] = $"{status.Version}";
-        if (status.IsLeader && status.LeaderChange?.IsForced() == true)
+        if (status.IsLeader && status.LeaderChange?.IsUnplanned() == true)
         {
-            response.Headers[NodeInfo.ForcedHeaderName] = "1";
+            response.Headers[NodeInfo.UnplannedHeaderName] = "1";
         }
 
         return JsonResponse.Create(new NodeInfo(

@@ -4,7 +4,7 @@ namespace KvStore.Node.Replication;
 /// Speaks for the replication loop while that is busy or waits for the disk, and so can send neither heartbeats nor
 /// responses. The peers then do not take the node for dead, and can compare a wait with their own disks (Rule 13).
 /// </summary>
-/// <remarks>It is no timer, because the thread pool of a busy node can be late by an election timeout.</remarks>
+/// <remarks>A timer would run on the thread pool, which can be an election timeout late on a busy node.</remarks>
 /// <param name="sendKeepAlives">Sends a few bytes to the peers that miss a heartbeat.</param>
 internal sealed class KeepAliveThread(Replica replica, LoopSignal signal, Action sendKeepAlives, TimeProvider time)
     : IDisposable

@@ -72,8 +72,8 @@ internal sealed class LoopThread(
                 var wasProcessPaused = time.GetElapsedTime(waitStartedAt) > timeout + ProcessPauseThreshold;
 
                 watched.BeginWork();
-                var forcedTerm = replica.Status.LeaderChange?.IsForced() == true ? replica.Raft.Term : 0;
-                checkConnections(wasProcessPaused, replica.Raft.LeaderId, forcedTerm);
+                var unplannedTerm = replica.Status.LeaderChange?.IsUnplanned() == true ? replica.Raft.Term : 0;
+                checkConnections(wasProcessPaused, replica.Raft.LeaderId, unplannedTerm);
                 timeout = replica.RunIteration();
                 watched.EndWork();
             }

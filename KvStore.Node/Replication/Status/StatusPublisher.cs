@@ -25,7 +25,7 @@ internal sealed class StatusPublisher(
     private volatile ReplicaStatus _current = null!; // The replica's constructor publishes the first one.
     private volatile string? _joinProblem;
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private long _version = time.GetUtcNow().UtcTicks; // Unlike any of this node's previous process.
+    private long _version = time.GetUtcNow().UtcTicks; // So that a restart repeats no version.
     private TimeSpan _publishedAt;
     private DateTimeOffset? _leaderSince;
     private LeaderChange? _leaderChange;

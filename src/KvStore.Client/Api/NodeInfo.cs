@@ -42,8 +42,8 @@ public sealed record NodeInfo(
     /// <summary>The header that has <see cref="Version"/>. A request with the current one waits for news.</summary>
     public const string VersionHeaderName = "KvStore-Status-Version";
 
-    /// <summary>The response header that is present if <see cref="IsForcedLeader"/>.</summary>
-    public const string ForcedHeaderName = "KvStore-Forced-Leader";
+    /// <summary>The response header that is present if <see cref="IsUnplannedLeader"/>.</summary>
+    public const string UnplannedHeaderName = "KvStore-Unplanned-Leader";
 
     /// <summary>How long a request waits for news at most. The response then shows that the node still works.</summary>
     public static readonly TimeSpan MaxHoldTime = TimeSpan.FromSeconds(2);
@@ -54,7 +54,7 @@ public sealed record NodeInfo(
 
     /// <summary>Whether the node leads although its predecessor has not handed over.</summary>
     [JsonIgnore]
-    public bool IsForcedLeader { get; internal set; }
+    public bool IsUnplannedLeader { get; internal set; }
 
     /// <summary>How long the node lets a request wait for its quorum; null if its release is too old.</summary>
     [JsonIgnore]

@@ -246,7 +246,7 @@ internal sealed class LeaderTracker(
     private bool HasVanished(Leader leader, NodeInfo successor) =>
         !_answers.TryGetValue(_latestPolledAt!, out var last)
         || time.GetElapsedTime(last.At) > VanishedAfter + (last.Info.Version is null ? default : NodeInfo.MaxHoldTime)
-        || (successor.IsForcedLeader && successor.Term > leader.Term && last.Info.Term == leader.Term);
+        || (successor.IsUnplannedLeader && successor.Term > leader.Term && last.Info.Term == leader.Term);
 
     // A partitioned leader keeps claiming its term, even while its successor is briefly unreachable. Terms start over
     // only in a cluster that was wiped, whose previous leader then reports a lower term itself, or retires.

@@ -12,5 +12,5 @@ public sealed record LeaderChange(LeaderChangeReason Reason, string Description)
         new(LeaderChangeReason.Unknown, "a node of an earlier release decided so, and gave no reason");
 
     /// <summary>Returns whether the previous leader is known not to have handed over.</summary>
-    public bool IsForced() => Reason is >= LeaderChangeReason.NoLeader and <= LeaderChangeReason.HungDisk;
+    public bool IsUnplanned() => Reason is >= LeaderChangeReason.NoLeader and <= LeaderChangeReason.HungDisk;
 }

@@ -81,11 +81,14 @@ internal sealed class FailoverRound(FailoverStore store, TimeSpan attemptTimeout
     {
         var write = store.CreateWriter(attemptTimeout);
         return Task.Factory.StartNew(
-            () => Write(number, write), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+            () => SetKeys(number, write),
+            CancellationToken.None,
+            TaskCreationOptions.LongRunning,
+            TaskScheduler.Default);
     }
 
     // Ends with the first write that has begun after the failover.
-    private History Write(int number, Func<string, bool> write)
+    private History SetKeys(int number, Func<string, bool> write)
     {
         var history = new History();
         for (var isLast = false; !isLast;)

@@ -37,7 +37,7 @@ internal static class NodeHost
             await using var node = NodeApplication.Build(args, AddLastingServices);
             supervisor = node.Services.GetRequiredService<StoreSupervisor>();
             await node.StartAsync(CancellationToken.None);
-            await Task.Run(ElectionWarmUp.Run, CancellationToken.None);
+            await Task.Run(FailoverWarmUp.Run, CancellationToken.None);
             mustReopen = await WaitForReopenAsync(supervisor, node.Lifetime.ApplicationStopping, stopping);
 
             // Stopping closes the Redis connections and keeps the process busy, which would prolong the clients' pause.

@@ -97,6 +97,7 @@ internal static class ReplicaServices
         var metrics = provider.GetRequiredService<NodeMetrics>();
         replica.LogWriter.OnFsync = metrics.RecordFsync;
         replica.OnElected = metrics.RecordElection;
+        replica.Failovers.RecordTrace = NodeTracing.RecordFailover;
         return replica;
 
         Replica CreateReplica(ReplicaOptions replicaOptions, NodeStore store, StoreHealth health)

@@ -255,6 +255,14 @@ internal sealed class Replica
         _scheduler.Resume(command);
     }
 
+    /// <summary>Tells the peers that this node is about to stop, and makes a leader hand over.</summary>
+    public void Resign()
+    {
+        CheckOnLoop();
+        RaftNode.MarkStopping();
+        Policies.Leadership.Resign();
+    }
+
     /// <summary>Completes all pending requests and rejects new writes, because the node is shutting down.</summary>
     public void Stop()
     {

@@ -65,8 +65,7 @@ internal sealed class ClusterAdmin(ReplicationLoop loop, NodeStatus status, Comm
 
         var wasLeader = await loop.QueryAsync(static replica =>
         {
-            replica.RaftNode.MarkStopping();
-            replica.Policies.Leadership.Resign();
+            replica.Resign();
             return replica.Raft.Role == Role.Leader;
         });
 

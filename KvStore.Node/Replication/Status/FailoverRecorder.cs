@@ -20,6 +20,9 @@ internal sealed class FailoverRecorder(string nodeId, RaftStatus raft, ClusterTi
     /// <summary>The last failover, in which a step that has not ended takes no time; null if there is none.</summary>
     public FailoverInfo? Last => _running is { } running ? Describe(running) : _finished;
 
+    /// <summary>Records a finished failover as a trace, and returns the trace's ID if it is sampled.</summary>
+    public Func<FailoverInfo, string?>? RecordTrace { get; set; }
+
     public void OnElected(RaftEvent.BecameLeader elected)
     {
         if (elected.Change.Reason is not (LeaderChangeReason.NoLeader or LeaderChangeReason.Preferred))
@@ -53,7 +56,7 @@ internal sealed class FailoverRecorder(string nodeId, RaftStatus raft, ClusterTi
             if (failover.CommittedAt is not null)
             {
                 var info = Describe(failover);
-                _finished = info with { TraceId = NodeTracing.RecordFailover(info) };
+                _finished = info with { TraceId = RecordTrace?.Invoke(info) };
             }
         }
         else if (raft.PreviousLeaseExpiresAt is null)

@@ -212,11 +212,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     }
 
     /// <summary>Does what a node does between SIGTERM and its exit: it gives up leadership for good.</summary>
-    public void BeginShutdown() => Post(replica =>
-    {
-        replica.RaftNode.MarkStopping();
-        replica.Policies.Leadership.Resign();
-    });
+    public void BeginShutdown() => Post(replica => replica.Resign());
 
     /// <summary>Crashes the process and starts it again.</summary>
     public void Restart()

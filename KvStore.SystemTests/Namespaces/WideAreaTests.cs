@@ -41,6 +41,28 @@ public sealed class WideAreaTests(ITestOutputHelper output)
         Assert.Equal(3, await ReplicateAsync(cluster["follower1"], "k"));
     }
 
+    [Fact]
+    public async Task Ten_minutes_with_a_round_trip_of_200_ms_cause_no_election()
+    {
+        var network = new NamespaceNetwork();
+        await using var cluster = new ProcessCluster(output) { Network = network, WriteQuorum = 3 };
+        await cluster.StartAsync();
+        var term = (await cluster.Leader.GetStatusAsync()).GetInt64("term");
+        await network.EmulateLinksAsync((_, _) => new LinkProperties(RoundTripMs: 200, Loss: 0.001));
+
+        // The leader is idle for most of the time between two bursts.
+        using var bursts = new PeriodicTimer(TimeSpan.FromSeconds(10));
+        for (var burst = 0; burst < 60 && await bursts.WaitForNextTickAsync(); burst++)
+        {
+            for (var i = 0; i < Writes; i++)
+            {
+                Assert.True((await cluster.Leader.WriteAsync($"{i}", $"{burst}")).IsAcknowledged);
+            }
+        }
+
+        Assert.Equal(term, (await cluster.Leader.GetStatusAsync()).GetInt64("term"));
+    }
+
     // Writes a large value, and returns how many followers had acknowledged it by the time of the response.
     private static async Task<int?> ReplicateAsync(ProcessNode leader, string key)
     {

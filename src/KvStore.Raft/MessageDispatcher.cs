@@ -29,6 +29,7 @@ internal sealed class MessageDispatcher(
         peer.CommitIndex = message.CommitIndex;
         if (membership.Admit(peer, message) && (IsExemptFromTermCheck(message) || CheckTerm(peer, message)))
         {
+            state.Follower?.ObserveTerm(peer, message.Term);
             Dispatch(peer, message);
         }
     }

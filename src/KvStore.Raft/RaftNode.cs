@@ -241,6 +241,9 @@ public sealed class RaftNode
         }
     }
 
+    /// <summary>Notes the term of a peer's message, without adopting it.</summary>
+    public void ObserveTerm(Peer peer, long term) => _state.Follower?.ObserveTerm(peer, term);
+
     /// <summary>
     /// Restarts the election timeout because bytes have arrived from the leader, such as a part of a large message on a
     /// slow link. They prove only that its process runs, so they count for just a few seconds after its last heartbeat.

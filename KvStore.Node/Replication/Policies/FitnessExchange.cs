@@ -61,6 +61,7 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
         }
 
         _received[from] = (report, RunningTime);
+        raftNode.ObserveTerm(peer, report.Term);
         if (report is { DiskWaitMs: > 0, IsReceiverActive: true } && report.Term == _raft.Term)
         {
             raftNode.KeepAlive(peer);

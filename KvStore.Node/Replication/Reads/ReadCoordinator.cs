@@ -19,7 +19,8 @@ internal sealed class ReadCoordinator(
     // Outlives its term until the log shows which of that term's entries were committed. Null on other followers.
     private volatile LeaderReads? _leaderReads;
 
-    /// <summary>Whether this node leads, and holds a lease. Unlike a read, this renews none. Thread-safe.</summary>
+    /// <summary>Whether this node leads, and holds a lease. Thread-safe.</summary>
+    /// <remarks>The simulation checks this after every commit. A read would renew the lease that it looks at.</remarks>
     public bool HasLease => _leaderReads?.HasLease(clock.Elapsed) == true;
 
     /// <summary>Starts a read of the visible state. Call it before the read looks at any key. Thread-safe.</summary>

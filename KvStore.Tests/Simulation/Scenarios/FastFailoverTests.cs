@@ -1,3 +1,7 @@
+using KvStore.Node;
+using KvStore.Node.Execution;
+using KvStore.Node.Replication;
+
 namespace KvStore.Tests.Simulation;
 
 /// <summary>How soon a failed leader is replaced, in virtual time, and that a working one is not (Rule 2).</summary>
@@ -78,6 +82,43 @@ public sealed class FastFailoverTests
 
         Assert.Equal(1, cluster.GetRaft(cluster.Leader).Term);
         Assert.InRange(cluster.GetRaft("leader").LeaseDuration.TotalMilliseconds, 1.25 * maxDelayMs, 1_250);
+    }
+
+    [Fact]
+    public void A_leader_that_is_elected_on_slow_links_soon_holds_a_lease_that_suits_them()
+    {
+        var cluster = new Scenario(writeQuorum: null, nodeCount: 3);
+        cluster.World.Network.MaxDelayMs = 200;
+        cluster.Wait(10);
+
+        cluster.Crash("leader");
+        cluster.WaitUntil(() => cluster.World.Leader?.Replica!.Raft.LeaseExpiresAt > TimeSpan.Zero);
+        var successor = cluster.GetRaft(cluster.Leader);
+        var term = successor.Term;
+        cluster.Wait(0.1);
+
+        Assert.InRange(successor.LeaseDuration.TotalMilliseconds, 400, 1_250);
+        cluster.Wait(60);
+        Assert.Equal(term, successor.Term);
+        Assert.True(cluster.World.Leader!.Replica!.Reads.HasLease);
+    }
+
+    // The candidate's term reaches only the leader, whose reports and pre-votes then go on arriving at the others.
+    [Fact]
+    public void The_traffic_of_a_leader_that_has_stepped_down_does_not_delay_the_election()
+    {
+        var cluster = new Scenario(writeQuorum: null);
+        cluster.World.Network.MaxDelayMs = 100;
+        cluster.Wait(10);
+        cluster.World.Network.Filter =
+            (from, to, message) => message is not Rejected && (from != "follower5" || to == "leader");
+        cluster.ForceCampaign("follower5");
+        cluster.WaitUntil(() => cluster.World.Leader is null);
+        cluster.Crash("follower5");
+
+        cluster.Wait(2.5);
+
+        Assert.NotNull(cluster.World.Leader);
     }
 
     [Fact]
@@ -172,7 +213,8 @@ public sealed class FastFailoverTests
     }
 
     [Fact]
-    public void The_warm_up_runs_three_elections() => Assert.Equal(3, KvStore.Node.ElectionWarmUp.Run());
+    public void The_warm_up_commits_a_write_in_each_of_three_terms() => Assert.Equal(
+        [1, 2, 3], FailoverWarmUp.Run().Select(result => Assert.IsType<WriteResult.Success>(result).Term));
 
     [Fact]
     public void The_steps_of_a_failover_outlast_the_failback()

@@ -71,8 +71,13 @@ internal sealed class ElectionTimer(RaftState state)
     /// <inheritdoc cref="RaftNode.ObserveLeaderTraffic"/>
     public void OnLeaderTraffic(TimeSpan receivedAt)
     {
+        if (state.Follower is not { HasLeaderSteppedDown: false } follower)
+        {
+            return;
+        }
+
         // The driver's estimate of one arrival varies. Once the timeout is over, that must not restart the rounds.
-        var isRecent = state.Now - receivedAt < state.Follower?.ElectionTimeout;
+        var isRecent = state.Now - receivedAt < follower.ElectionTimeout;
         if (isRecent && receivedAt > state.LastLeaderContactAt && receivedAt < LeaderSeenAt + state.Timeouts.Inactivity)
         {
             RestartTimeout(receivedAt);
@@ -99,8 +104,8 @@ internal sealed class ElectionTimer(RaftState state)
     /// <summary>Starts over with more jitter, because the candidates may have been too close together.</summary>
     public void OnCampaignFailed()
     {
-        Reset(TimeSpan.Zero);
         PreVoteInterval *= 2;
+        Reset(TimeSpan.Zero);
     }
 
     /// <summary>

@@ -103,7 +103,8 @@ internal sealed class LeaderLease(RaftState state, LeaderState leader, List<Gran
         if (requestMs > _grantedRequestMs)
         {
             var sampleMs = Math.Min(nowMs - requestMs, MaxDuration.TotalMilliseconds);
-            _roundTripMs += SampleWeight * (sampleMs - _roundTripMs);
+            var weight = _grantedRequestMs == 0 ? 1 : SampleWeight;
+            _roundTripMs += weight * (sampleMs - _roundTripMs);
             _grantedRequestMs = requestMs;
         }
     }

@@ -27,6 +27,9 @@ internal sealed class FollowerState(
         ? TimeSpans.Max(state.Timeouts.Election, state.Timeouts.Inactivity)
         : state.Timeouts.Election + LeaseDuration - LeaderLease.MinDuration;
 
+    /// <summary>Whether the leader has entered a later term, so that its traffic is no sign of a leader.</summary>
+    public bool HasLeaderSteppedDown { get; private set; }
+
     public NodeHealth LeaderHealth { get; private set; }
 
     /// <summary>Whether this node has committed all that the leader has, including an entry of its term.</summary>
@@ -35,6 +38,9 @@ internal sealed class FollowerState(
 
     /// <summary>Counts the followers on which an entry is visible, according to the leader's last message.</summary>
     public int CountAcknowledgements(long index) => _followerVisibleIndexes.Count(upTo => upTo >= index);
+
+    /// <inheritdoc cref="RaftNode.ObserveTerm"/>
+    public void ObserveTerm(Peer peer, long term) => HasLeaderSteppedDown |= peer == leader && term > state.Term;
 
     /// <summary>Asks the leader for a new probe, because the local log or the store ID has changed.</summary>
     public void RequestProbe()

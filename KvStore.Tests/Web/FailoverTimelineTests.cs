@@ -75,6 +75,15 @@ public sealed class FailoverTimelineTests
     }
 
     [Fact]
+    public void No_writes_are_counted_from_a_poll_that_is_older_than_the_election()
+    {
+        Observe(Leader(1, 5), Follower("a", 1, 5), Follower("a", 1, 5));
+        Observe(Leader(1, 5), Leader(2, 8) with { LastFailover = FailoverToB }, Follower("b", 2, 8));
+
+        Assert.DoesNotContain("accepted", _timeline.Events[1].Details, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void One_follower_losing_contact_is_not_a_failover()
     {
         Observe(Leader(1, 7), Follower("a", 1, 7), Follower("a", 1, 7));

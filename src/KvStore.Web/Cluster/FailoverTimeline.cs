@@ -186,7 +186,8 @@ public sealed class FailoverTimeline
             return;
         }
 
-        _divergentEntries = status.LastIndex - _lastCommonIndex;
+        // The poll can be older than the old leader's last writes.
+        _divergentEntries = status.LastIndex >= _lastCommonIndex ? status.LastIndex - _lastCommonIndex : null;
         var details = $"Only `{leader.Id}` can commit: an entry must be stored on at least half of the nodes, and "
             + $"`{deposed.Id}` cannot reach that many.";
         if (_divergentEntries is { } count)

@@ -54,7 +54,7 @@ internal sealed class PeerNetwork(PeerDirectory peers) : IPeerNetwork
     /// <inheritdoc cref="PeerConnection.CheckKeepAlive"/>
     /// <param name="leaderId">Null while there is no leader.</param>
     /// <param name="unplannedTerm">That leader's term if its predecessor has not handed over; otherwise 0.</param>
-    public void CheckConnections(bool wasProcessPaused, string? leaderId, long unplannedTerm = 0)
+    public void CheckConnections(bool wasProcessPaused, string? leaderId, long unplannedTerm)
     {
         foreach (var peer in peers.All)
         {

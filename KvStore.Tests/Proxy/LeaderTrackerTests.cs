@@ -1,7 +1,10 @@
 using System.Net;
+using System.Net.Sockets;
 using KvStore.Client;
+using KvStore.Node.Integrity;
 using KvStore.Node.Replication;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Time.Testing;
 
 namespace KvStore.Tests.Proxy;
 
@@ -96,6 +99,73 @@ public sealed class LeaderTrackerTests
         await transfer;
         Assert.Equal(("leader", false), (info.Role, info.IsUnplannedLeader));
         Assert.NotEqual(firstVersion, info.Version);
+    }
+
+    [Fact]
+    public async Task An_election_ends_a_held_poll_although_no_time_passes()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new() { Size = 3, Settings = { ["WRITE_QUORUM"] = "1" } });
+        await cluster.WaitForConvergenceAsync();
+        var successor = cluster["follower1"];
+        var status = new NodeStatus(
+            successor.Services.GetRequiredService<Replica>(),
+            successor.Services.GetRequiredService<ReplicationLoop>(),
+            successor.Services.GetRequiredService<Watchdog>())
+        {
+            HoldClock = new FakeTimeProvider(),
+        };
+        var held = status.WaitForNewsAsync(status.Current.Version, default);
+        Assert.False(held.IsCompleted);
+
+        await cluster.TransferLeadershipAsync(successor);
+
+        await held.WaitAsync(Timeout);
+    }
+
+    [Fact]
+    public async Task The_proxy_asks_a_node_to_hold_its_second_poll()
+    {
+        using var node = new TcpListener(IPAddress.Loopback, 0);
+        node.Start();
+        await using var cluster = await TestCluster.StartAsync(new() { Size = 1 });
+        using var answer = await cluster.Leader.Client.GetAsync(cluster.Leader.Address);
+        await using var proxy = await TestProxy.StartAsync([new("NODES", $"leader=http://{node.LocalEndpoint}")]);
+        using var connection = await node.AcceptTcpClientAsync().WaitAsync(Timeout);
+        using var requests = new StreamReader(connection.GetStream());
+        await ReadHeadersAsync();
+
+        var body = await answer.Content.ReadAsStringAsync();
+        await connection.GetStream().WriteAsync(Encoding.UTF8.GetBytes(
+            $"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: {body.Length}\r\n"
+            + $"{NodeInfo.WriteTimeoutHeaderName}: 5000\r\n{NodeInfo.VersionHeaderName}: 7\r\n\r\n{body}"));
+
+        Assert.Contains($"{NodeInfo.VersionHeaderName}: 7", await ReadHeadersAsync());
+
+        async Task<List<string>> ReadHeadersAsync()
+        {
+            List<string> lines = [];
+            while (await requests.ReadLineAsync().WaitAsync(Timeout) is { Length: > 0 } line)
+            {
+                lines.Add(line);
+            }
+
+            return lines;
+        }
+    }
+
+    [Fact]
+    public async Task The_proxy_offers_a_follower_a_session_before_any_failover()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new() { Size = 3, Settings = { ["WRITE_QUORUM"] = "1" } });
+        using var follower = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower1"));
+
+        await using var proxy = await cluster.StartProxyAsync();
+
+        // The connections are this test's, the tunnel, and the session.
+        await Eventually.IsTrueAsync("the session", async () =>
+            (await follower.ExecuteAsync("INFO stats")).Contains("connections_received:3", StringComparison.Ordinal));
     }
 
     [Fact]

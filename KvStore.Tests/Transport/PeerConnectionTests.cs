@@ -49,11 +49,11 @@ public sealed class PeerConnectionTests
         var network = new PeerNetwork(peers);
         var pipe = new StreamPipe(new MemoryStream([0]));
         peers.FindOrAdd("leader")!.Connection = new PeerConnection(pipe, (_, _) => { }, onWritable: () => { }, time);
-        network.CheckConnections(wasProcessPaused: false, "leader");
+        network.CheckConnections(wasProcessPaused: false, "leader", unplannedTerm: 0);
 
         time.Advance(TimeSpan.FromSeconds(seconds));
-        network.CheckConnections(wasProcessPaused: false, leaderId: null);
-        network.CheckConnections(wasProcessPaused: false, "follower1");
+        network.CheckConnections(wasProcessPaused: false, leaderId: null, unplannedTerm: 0);
+        network.CheckConnections(wasProcessPaused: false, "follower1", unplannedTerm: 0);
 
         Assert.Equal(aborts, (await pipe.Input.ReadAsync()).IsCanceled);
     }

@@ -31,18 +31,22 @@ public sealed class PeerSilenceTests
     }
 
     [Fact]
-    public async Task The_connection_to_a_peer_that_has_missed_a_term_can_be_aborted_without_any_silence()
+    public async Task The_connection_to_a_leader_that_has_missed_its_successor_is_aborted_without_any_silence()
     {
         var received = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        var connection = new PeerConnection(
-            new LoopbackPipe(), (_, _) => received.SetResult(), () => { }, new FakeTimeProvider());
+        var time = new FakeTimeProvider();
+        var connection = new PeerConnection(new LoopbackPipe(), (_, _) => received.SetResult(), () => { }, time);
+        var peers = new PeerDirectory("follower2", [], time);
+        peers.FindOrAdd("leader")!.Connection = connection;
+        var network = new PeerNetwork(peers);
+        network.CheckConnections(wasProcessPaused: false, "leader", unplannedTerm: 0);
         var reading = connection.ReadAsync(CancellationToken.None);
         connection.AbortIfBeforeTerm(2); // The peer's term is not known yet.
         connection.Send(new TimeoutNow { Term = 1 });
         connection.SendBuffered();
         await received.Task.WaitAsync(Eventually.Deadline);
 
-        connection.AbortIfBeforeTerm(2);
+        network.CheckConnections(wasProcessPaused: false, "follower1", unplannedTerm: 2);
 
         await reading.WaitAsync(Eventually.Deadline);
     }

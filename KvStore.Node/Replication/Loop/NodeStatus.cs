@@ -19,6 +19,9 @@ internal sealed class NodeStatus(Replica replica, ReplicationLoop loop, Watchdog
     private Task _caughtUp = Task.CompletedTask; // Shared, because the loop checks each condition in every iteration.
     private volatile string? _replacement;
 
+    /// <summary>Times a held poll. Unlike the node's clock in the debug profile, it runs on at a breakpoint.</summary>
+    public TimeProvider HoldClock { private get; init; } = TimeProvider.System;
+
     /// <summary>Whether the node's visible state is up to date.</summary>
     public CatchUpTracker CatchUp => replica.CatchUp;
 
@@ -54,7 +57,7 @@ internal sealed class NodeStatus(Replica replica, ReplicationLoop loop, Watchdog
         var interval = first.IsLeader ? CommitReportInterval : NodeInfo.MaxHoldTime;
         for (var held = TimeSpan.Zero; held < NodeInfo.MaxHoldTime && !HasNews(replica.Status); held += interval)
         {
-            await Task.WhenAny(changed, Task.Delay(interval, cancellationToken));
+            await Task.WhenAny(changed, Task.Delay(interval, HoldClock, cancellationToken));
         }
 
         bool HasNews(ReplicaStatus status) => status.Version != knownVersion || status.CommitIndex != first.CommitIndex;

@@ -128,6 +128,11 @@ internal sealed class LeaderTracker(
         var hasAnswered = false;
         (LogLevel, string)? loggedError = null;
         string? knownVersion = null;
+        lock (_gate)
+        {
+            _started.Remove(address); // A member that was removed can have had this address.
+        }
+
         while (true)
         {
             var nodeId = _discovery.FindNodeId(address);

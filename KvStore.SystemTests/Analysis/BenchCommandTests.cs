@@ -82,6 +82,19 @@ public sealed partial class BenchCommandTests : IDisposable
     }
 
     [Fact]
+    public async Task Only_Redis_loses_writes_when_its_leader_is_cut_off()
+    {
+        var (console, writer) = RecordedConsole.Create();
+        var settings = new BenchSettings { Failover = true, Rows = "cut", Rounds = 1, Output = _directory.FullName };
+
+        await new BenchCommand(console).RunAsync(settings, CancellationToken.None);
+
+        Assert.Matches("│ KvStore +(│ [0-9,]+ +){3}│ 0 +│", writer.ToString());
+        Assert.Matches("│ etcd [0-9.]+ +(│ [0-9,]+ +){3}│ 0 +│", writer.ToString());
+        Assert.Matches("│ Redis [0-9.]+ +(│ [0-9,]+ +){3}│ [1-9]", writer.ToString());
+    }
+
+    [Fact]
     public async Task Slow_shared_storage_causes_no_election_and_no_error()
     {
         var (console, writer) = RecordedConsole.Create();

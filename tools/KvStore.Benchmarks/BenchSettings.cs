@@ -162,11 +162,12 @@ internal sealed record BenchSettings : IToolSettings
         .Add<double>(
             "--seconds SECONDS",
             "How long each store is measured in each round. Default: 5, or 1 with --workloads, or 30 with "
-            + "--slow-disk.",
+            + "--slow-disk. With --failover: the time before the fault, by default 3.",
             (settings, value) => settings with { Seconds = value })
         .Add<int>(
             "--rounds COUNT",
-            "Number of rounds, of which the median is reported. Default: 5, or 3 with --workloads or --large-data.",
+            "Number of rounds, of which the median is reported. Default: 5, or 3 with --workloads or --large-data, or "
+            + "20 with --failover.",
             (settings, value) => settings with { Rounds = value })
         .Add<int>(
             "--keys COUNT",
@@ -180,7 +181,7 @@ internal sealed record BenchSettings : IToolSettings
         .Add<int>(
             "--followers COUNT",
             "Followers per store, from 2 to 8. A write waits for a majority of all nodes. Default: 5, or 2 with "
-            + "--large-data.",
+            + "--large-data or --failover.",
             (settings, value) => settings with { Followers = value })
         .Add<string>(
             "--plot FILE.svg",
@@ -190,16 +191,17 @@ internal sealed record BenchSettings : IToolSettings
             "--rows NAMES",
             "With --workloads: the workloads to run, such as get,zrank,ycsb-a. With --large-data: the data sets, such "
             + "as strings,hashes. With --eviction: hit-rates,writes. With --shards: set,hset,bullmq. With "
-            + "--slow-disk: the faults. Default: all.",
+            + "--slow-disk or --failover: the faults. Default: all.",
             (settings, value) => settings with { Rows = value })
         .Add<string>(
             "--systems NAMES",
-            "With --workloads: the stores to compare KvStore with. Default: redis,valkey,garnet.",
+            "With --workloads: the stores to compare KvStore with. Default: redis,valkey,garnet. With "
+            + "--failover: etcd,redis.",
             (settings, value) => settings with { Systems = value })
         .Add<string>(
             "--baseline DIRECTORY",
-            "With --workloads, --large-data or --slow-disk: also compare with the build of KvStore.Node in this "
-            + "directory.",
+            "With --workloads, --large-data, --slow-disk or --failover: also compare with the build of KvStore.Node "
+            + "in this directory.",
             (settings, value) => settings with { Baseline = value })
         .Add<string>(
             "--node-modules DIRECTORY",
@@ -271,9 +273,10 @@ internal sealed record BenchSettings : IToolSettings
         { LargeData: true } => FindLargeDataError(),
         { Workloads: true } => FindWorkloadsError(),
         _ when (Rows ?? Baseline) is not null || CacheSizeMb is not null =>
-            "--rows, --baseline and --cache-size-mb need --workloads or --large-data, or the first two --slow-disk.",
+            "--rows, --baseline and --cache-size-mb need --workloads or --large-data. The first two also work with "
+            + "--slow-disk and --failover.",
         _ when (Systems ?? NodeModules) is not null =>
-            "--systems and --node-modules need --workloads.",
+            "--systems and --node-modules need --workloads. The first also works with --failover.",
         _ => null,
     };
 

@@ -35,26 +35,42 @@ internal sealed class FailoverBenchmark(IAnsiConsole console, BenchSettings sett
     /// <exception cref="AnalysisException">A cluster did not start, or did not fail over.</exception>
     public void Run(CancellationToken cancellationToken)
     {
-        var nodeCount = settings.Followers + 1;
-        var basePath = OutputFiles.Prepare(settings.Output, $"failover-{nodeCount}");
+        var basePath = OutputFiles.Prepare(settings.Output, $"failover-{settings.Followers + 1}");
         File.WriteAllText($"{basePath}.csv", "row,store,longest_wait_ms,retries,lost_writes\n");
         var stores = FindStores();
         List<(string Fault, string Store, FailoverRound.Result Result)> rounds = [];
-        foreach (var row in AllRows.Where(IsSelected).SelectMany(row => Enumerable.Repeat(row, settings.Rounds)))
+        var rows = Array.FindAll(AllRows, IsSelected);
+        try
         {
-            foreach (var (name, create) in stores)
+            foreach (var row in rows.SelectMany(row => Enumerable.Repeat(row, settings.Rounds)))
             {
-                console.Write($"{row.Description}, {name}: ");
-                var result = RunRound(row, create, cancellationToken);
-                var steps = string.Concat(result.Steps.Select(step => $", {step.Name} {step.Ms:0}"));
-                console.WriteLine($"{result.LongestWaitMs:N0} ms{steps}");
-                File.AppendAllText(
-                    $"{basePath}.csv", $"{row.Id},{name},{result.LongestWaitMs:0.0},{result.Retries},{result.Lost}\n");
-                rounds.Add((row.Description, name, result));
+                stores.ForEach(store => Measure(row, store.Name, store.Create));
+            }
+        }
+        finally
+        {
+            // A whole run takes most of an hour, so a round that fails must not cost the earlier ones.
+            if (rounds.Count > 0)
+            {
+                Report(rounds, basePath);
             }
         }
 
-        var title = $"A client's longest wait in {settings.Rounds} failovers of {nodeCount} nodes";
+        void Measure(Row row, string name, StoreFactory create)
+        {
+            console.Write($"{row.Description}, {name}: ");
+            var result = RunRound(row, create, cancellationToken);
+            var steps = string.Concat(result.Steps.Select(step => $", {step.Name} {step.Ms:0}"));
+            console.WriteLine($"{result.LongestWaitMs:N0} ms{steps}");
+            File.AppendAllText(
+                $"{basePath}.csv", $"{row.Id},{name},{result.LongestWaitMs:0.0},{result.Retries},{result.Lost}\n");
+            rounds.Add((row.Description, name, result));
+        }
+    }
+
+    private void Report(List<(string Fault, string Store, FailoverRound.Result Result)> rounds, string basePath)
+    {
+        var title = $"A client's longest wait in {settings.Rounds} failovers of {settings.Followers + 1} nodes";
         var table = new Table().Border(TableBorder.Rounded).Title(title)
             .AddColumns("the leader is", "store", "median, ms", "maximum, ms", "retries", "lost writes");
         List<FailoverPlot.Bar> bars = [];
@@ -75,9 +91,9 @@ internal sealed class FailoverBenchmark(IAnsiConsole console, BenchSettings sett
 
     private bool IsSelected(Row row)
     {
-        if (row.Id == CutOff && settings.Rows is null && !Environment.IsPrivilegedProcess)
+        if (row.Id == CutOff && settings.Rows is null && !Hosts.CanCreateNamespaces())
         {
-            console.WriteLine("Leaving out the leader that is cut off, because network namespaces need root.");
+            console.WriteLine("Leaving out the leader that is cut off, which needs root, ip and network namespaces.");
             return false;
         }
 

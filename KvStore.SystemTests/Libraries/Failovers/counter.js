@@ -13,13 +13,15 @@ const clients = {
 run(async () => {
   const client = await clients[name]();
   let count = 0;
+  let sent = 0;
   let timeouts = 0;
   for (let isLast = false; !isLast;) {
     try {
       isLast = await client.get('stop');
       const previous = count;
+      sent++;
       count = await client.incr(name);
-      assert.ok(count > previous && count <= previous + 1 + timeouts, `${count} follows ${previous}`);
+      assert.ok(count > previous && count <= sent, `${count} follows ${previous} after ${sent} increments`);
     } catch (error) {
       if (name !== 'glide' || error.name !== 'TimeoutError') throw error;
       timeouts++;

@@ -27,6 +27,20 @@ internal sealed class Hosts(int count, bool hasNamespaces) : IDisposable
         }
     }
 
+    /// <summary>Returns whether this process may create namespaces. In a container, even root may not.</summary>
+    public static bool CanCreateNamespaces()
+    {
+        try
+        {
+            Run($"ip netns add {Name}-0; ip netns delete {Name}-0");
+            return true;
+        }
+        catch (AnalysisException)
+        {
+            return false;
+        }
+    }
+
     // The bridge has a namespace too, because the firewall rules of Docker would drop what it forwards.
     public void Create()
     {

@@ -7,7 +7,7 @@ internal sealed class TargetConnection(IWriteTarget target, CancellationToken ca
 {
     private const string OutOfSpaceError = "OOM ";
 
-    private static readonly TimeSpan RetryTimeout = TimeSpan.FromMinutes(1); // An election takes seconds.
+    private static readonly TimeSpan RetryTimeout = TimeSpan.FromMinutes(1); // Outlasts a restart of the target.
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(200);
     private static readonly string[] TransientErrors = ["READONLY", "LOADING", "TRYAGAIN", "UNKNOWN", "MASTERDOWN"];
 

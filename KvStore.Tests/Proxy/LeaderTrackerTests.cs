@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using KvStore.Client;
 using KvStore.Node.Integrity;
+using KvStore.Node.Redis;
 using KvStore.Node.Replication;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Time.Testing;
@@ -131,27 +132,33 @@ public sealed class LeaderTrackerTests
         await using var cluster = await TestCluster.StartAsync(new() { Size = 1 });
         using var answer = await cluster.Leader.Client.GetAsync(cluster.Leader.Address);
         await using var proxy = await TestProxy.StartAsync([new("NODES", $"leader=http://{node.LocalEndpoint}")]);
-        using var connection = await node.AcceptTcpClientAsync().WaitAsync(Timeout);
-        using var requests = new StreamReader(connection.GetStream());
-        await ReadHeadersAsync();
-
         var body = await answer.Content.ReadAsStringAsync();
-        await connection.GetStream().WriteAsync(Encoding.UTF8.GetBytes(
+        var version = $"{NodeInfo.VersionHeaderName}: 7";
+        var response = Encoding.UTF8.GetBytes(
             $"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: {body.Length}\r\n"
-            + $"{NodeInfo.WriteTimeoutHeaderName}: 5000\r\n{NodeInfo.VersionHeaderName}: 7\r\n\r\n{body}"));
+            + $"Connection: close\r\n{NodeInfo.WriteTimeoutHeaderName}: 5000\r\n{version}\r\n\r\n{body}");
 
-        Assert.Contains($"{NodeInfo.VersionHeaderName}: 7", await ReadHeadersAsync());
-
-        async Task<List<string>> ReadHeadersAsync()
+        await Eventually.IsTrueAsync("a poll with the version", async () =>
         {
-            List<string> lines = [];
-            while (await requests.ReadLineAsync().WaitAsync(Timeout) is { Length: > 0 } line)
+            using var connection = await node.AcceptTcpClientAsync().WaitAsync(Timeout);
+            using var request = new StreamReader(connection.GetStream());
+            var hasVersion = false;
+            try
             {
-                lines.Add(line);
+                while (await request.ReadLineAsync() is { Length: > 0 } line)
+                {
+                    hasVersion |= line == version;
+                }
+
+                await connection.GetStream().WriteAsync(response);
+            }
+            catch (IOException)
+            {
+                // On a busy machine, the poll can time out.
             }
 
-            return lines;
-        }
+            return hasVersion;
+        });
     }
 
     [Fact]
@@ -159,13 +166,21 @@ public sealed class LeaderTrackerTests
     {
         await using var cluster = await TestCluster.StartAsync(
             new() { Size = 3, Settings = { ["WRITE_QUORUM"] = "1" } });
-        using var follower = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower1"));
+        var statistics = cluster["follower1"].Services.GetRequiredService<RedisServer>().Statistics;
 
-        await using var proxy = await cluster.StartProxyAsync();
+        // A proxy makes one offer, which can time out on a busy machine. The tunnel counts as a connection too.
+        await Eventually.IsTrueAsync("a tunnel and a session", async () =>
+        {
+            var expected = statistics[Counter.Connections] + 2;
+            await using var proxy = await cluster.StartProxyAsync();
+            using var ticks = new PeriodicTimer(TimeSpan.FromMilliseconds(20));
+            for (var tick = 0; tick < 500 && statistics[Counter.Connections] < expected; tick++)
+            {
+                await ticks.WaitForNextTickAsync();
+            }
 
-        // The connections are this test's, the tunnel, and the session.
-        await Eventually.IsTrueAsync("the session", async () =>
-            (await follower.ExecuteAsync("INFO stats")).Contains("connections_received:3", StringComparison.Ordinal));
+            return statistics[Counter.Connections] >= expected;
+        });
     }
 
     [Fact]

@@ -52,7 +52,7 @@ internal sealed class FailoverBenchmark(IAnsiConsole console, BenchSettings sett
             // A whole run takes most of an hour, so a round that fails must not cost the earlier ones.
             if (rounds.Count > 0)
             {
-                Report(rounds, basePath);
+                Report(rounds, basePath, isComplete: rounds.Count == rows.Length * settings.Rounds * stores.Count);
             }
         }
 
@@ -68,9 +68,11 @@ internal sealed class FailoverBenchmark(IAnsiConsole console, BenchSettings sett
         }
     }
 
-    private void Report(List<(string Fault, string Store, FailoverRound.Result Result)> rounds, string basePath)
+    private void Report(
+        List<(string Fault, string Store, FailoverRound.Result Result)> rounds, string basePath, bool isComplete)
     {
-        var title = $"A client's longest wait in {settings.Rounds} failovers of {settings.Followers + 1} nodes";
+        var title = $"A client's longest wait in {settings.Rounds} failovers of {settings.Followers + 1} nodes"
+            + (isComplete ? "" : " (interrupted)");
         var table = new Table().Border(TableBorder.Rounded).Title(title)
             .AddColumns("the leader is", "store", "median, ms", "maximum, ms", "retries", "lost writes");
         List<FailoverPlot.Bar> bars = [];

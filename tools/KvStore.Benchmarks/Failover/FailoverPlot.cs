@@ -15,7 +15,7 @@ internal static class FailoverPlot
     // A colorblind-safe palette. KvStore has the first color.
     private static readonly string[] Palette = ["#0072b2", "#d55e00", "#009e73", "#cc79a7"];
 
-    /// <summary>Saves the plot as PNG. Every fault must have the same stores, in the same order.</summary>
+    /// <summary>Saves the plot as PNG. Every fault must have its stores in the same order.</summary>
     public static void Save(string title, List<Bar> bars, string path)
     {
         using var plot = new Plot();

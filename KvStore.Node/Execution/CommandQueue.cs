@@ -5,7 +5,8 @@ namespace KvStore.Node.Execution;
 
 /// <summary>
 /// The queue between client threads and the replication loop. Any thread enqueues commands; the loop dequeues them in
-/// order and returns their results in batches.
+/// order and returns their results in batches. A change of the settings goes first, because a lower write quorum may be
+/// the remedy for the very writes that fill the queue.
 /// </summary>
 /// <remarks>Members must be called on the replication loop unless they are documented as thread-safe.</remarks>
 /// <param name="logTail">The view in which blocked commands check their keys.</param>
@@ -17,9 +18,9 @@ internal sealed class CommandQueue(
     private static readonly TimeSpan DrainPollInterval = TimeSpan.FromMilliseconds(10);
 
     private readonly ConcurrentQueue<PendingCommand> _queue = new();
+    private readonly ConcurrentQueue<PendingCommand> _settingsChanges = new();
     private readonly GroupCommit _groupCommit = new();
     private List<PendingCommand> _completed = [];
-    private PendingCommand? _oldest; // Taken from _queue, but still counted as queued.
     private long _queuedBytes;
     private int _queuedCount; // Cheaper than _queue.Count. It lags behind an enqueue, so it can briefly be negative.
     private int _unfinishedCount; // Submitted commands whose result has not been published, including blocked ones.
@@ -57,7 +58,10 @@ internal sealed class CommandQueue(
     public void Enqueue(PendingCommand command)
     {
         // Writes must not starve a read. Each connection limits its own reads.
-        var isFull = QueuedCount >= limits.MaxPendingEntries || Volatile.Read(ref _queuedBytes) > MaxQueuedBytes;
+        var isSettingsChange = command.UpdateSettings is not null;
+        var isFull = isSettingsChange
+            ? _settingsChanges.Count >= limits.MaxPendingEntries
+            : QueuedCount >= limits.MaxPendingEntries || Volatile.Read(ref _queuedBytes) > MaxQueuedBytes;
         if (isFull && !command.IsReadOnly)
         {
             Reject(command, "The write queue is full.");
@@ -71,7 +75,7 @@ internal sealed class CommandQueue(
 
         command.OnQueued();
         Interlocked.Add(ref _queuedBytes, GetQueuedBytes(command));
-        _queue.Enqueue(command);
+        (isSettingsChange ? _settingsChanges : _queue).Enqueue(command);
         if (_groupCommit.ShouldWakeLoop(Interlocked.Increment(ref _queuedCount)))
         {
             threads.Wake();
@@ -107,20 +111,17 @@ internal sealed class CommandQueue(
     public TimeSpan GetBatchDelay(int offloadedCount) =>
         _groupCommit.GetDelay(QueuedCount, InFlightCount - offloadedCount, clock.Elapsed);
 
-    /// <summary>Removes the oldest command from the queue.</summary>
+    /// <summary>Removes the oldest settings change from the queue, or else the oldest command.</summary>
     /// <param name="allowSettingsChange">Whether the command can be a settings change.</param>
     /// <returns>Null if the queue is empty or starts with a settings change that is not allowed.</returns>
     public PendingCommand? Dequeue(bool allowSettingsChange)
     {
-        // After a TryPeek, a ConcurrentQueue would keep its next 32 commands alive, however large their requests are.
-        if ((_oldest is null && !_queue.TryDequeue(out _oldest))
-            || (_oldest.UpdateSettings is not null && !allowSettingsChange))
+        var queue = _settingsChanges.IsEmpty ? _queue : _settingsChanges;
+        if ((queue == _settingsChanges && !allowSettingsChange) || !queue.TryDequeue(out var command))
         {
             return null;
         }
 
-        var command = _oldest;
-        _oldest = null;
         Interlocked.Decrement(ref _queuedCount);
         Interlocked.Add(ref _queuedBytes, -GetQueuedBytes(command));
         return command;

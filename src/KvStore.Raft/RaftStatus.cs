@@ -184,15 +184,10 @@ public sealed class RaftStatus
 
     /// <summary>
     /// The index after which entries count towards <see cref="RaftLimits.MaxPendingEntries"/> on the leader: the commit
-    /// index. A leader of two voters commits alone, so its follower's match index counts instead for as long as writes
-    /// wait for that follower and it responds (Rule 12).
+    /// index, or a lower one if writes commit but wait for W, and could outrun the follower that they wait for. That is
+    /// one that is receiving a snapshot, or the only one for as long as it responds (Rule 12).
     /// </summary>
-    public long PendingAfterIndex => _state.Quorum.VoterCount == 2
-        && Followers.FirstOrDefault(static follower => follower.IsVoter) is { IsProbed: true } other
-        && _state.IsActive(other.Peer)
-        && _state.Settings!.WriteQuorum > 0
-            ? Math.Min(other.MatchIndex, CommitIndex)
-            : CommitIndex;
+    public long PendingAfterIndex => _state.Leader?.Tracker.GetPendingAfterIndex() ?? CommitIndex;
 
     /// <summary>The approximate size of the entries after <see cref="PendingAfterIndex"/>.</summary>
     public long PendingBytes => _state.Log.BytesBetween(PendingAfterIndex, LastIndex);

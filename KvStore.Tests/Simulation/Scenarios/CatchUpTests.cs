@@ -97,6 +97,24 @@ public sealed class CatchUpTests
         Assert.Single(_snapshotIds);
     }
 
+    // The writes commit without the follower, but fail without it.
+    [Fact]
+    public void Writes_that_wait_for_a_snapshot_are_rejected_before_they_outrun_it()
+    {
+        var cluster = CreateCluster(keyCount: 40, Limits with { MaxMessageBytes = 1, MaxPendingBytes = 2_000 });
+        cluster.ChangeSettings(settings => settings with { WriteQuorum = 5 });
+        cluster.Wait(1);
+        cluster.World.MaxBackgroundWorkMs = 1_200;
+        cluster.RestartWithEmptyDisk(Follower);
+        cluster.WaitUntil(() => _snapshotIds.Count == 1);
+
+        cluster.Write("leader", count: 150);
+        cluster.Wait(80);
+
+        Assert.Equal(cluster.LastIndexOf("leader"), cluster.LastIndexOf(Follower));
+        Assert.Single(_snapshotIds);
+    }
+
     [Fact]
     public void The_log_is_kept_for_a_snapshot_whose_first_chunk_is_not_acknowledged_yet()
     {

@@ -68,6 +68,19 @@ public sealed class SmallClusterTests
     }
 
     [Fact]
+    public void A_lower_write_quorum_passes_the_writes_that_fill_the_queue()
+    {
+        var cluster = new Scenario(writeQuorum: 2, limits: new RaftLimits { MaxPendingEntries = 5 }, nodeCount: 3);
+        cluster.World.Leader!.Pause(TimeSpan.FromSeconds(0.3));
+        cluster.Update("leader", KeyOperation.Put, count: 20);
+
+        cluster.ChangeSettings(settings => settings with { WriteQuorum = 1 });
+        cluster.Wait(1);
+
+        Assert.Equal(1, cluster.GetRaft("leader").Settings!.WriteQuorum);
+    }
+
+    [Fact]
     public void A_leader_of_two_accepts_new_settings_while_its_follower_holds_writes_back()
     {
         var cluster = new Scenario(writeQuorum: 1, limits: new RaftLimits { MaxPendingEntries = 5 }, nodeCount: 2);

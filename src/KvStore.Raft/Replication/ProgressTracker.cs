@@ -32,6 +32,28 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
         });
     }
 
+    /// <inheritdoc cref="RaftStatus.PendingAfterIndex"/>
+    public long GetPendingAfterIndex()
+    {
+        var index = state.CommitIndex;
+        var writeQuorum = state.Settings?.WriteQuorum ?? 0;
+        var waitsForOnlyFollower = state.Quorum.VoterCount == 2 && writeQuorum > 0;
+        foreach (var follower in leader.Followers)
+        {
+            var snapshotIndex = follower.Peer.SnapshotIndex;
+            if (waitsForOnlyFollower && follower is { IsVoter: true, IsProbed: true } && state.IsActive(follower.Peer))
+            {
+                index = Math.Min(index, follower.MatchIndex);
+            }
+            else if (snapshotIndex > 0 && leader.CountAcknowledgements(snapshotIndex) < writeQuorum)
+            {
+                index = Math.Min(index, snapshotIndex);
+            }
+        }
+
+        return index;
+    }
+
     /// <summary>Updates a follower's progress, and with it the commit index.</summary>
     public void HandleAppendResponse(Peer peer, AppendResponse response)
     {

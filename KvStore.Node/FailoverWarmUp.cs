@@ -29,7 +29,7 @@ internal sealed class FailoverWarmUp
             var options = new ReplicaOptions { NodeId = id, Nodes = NodeIds, PreferredLeader = "", MaxDelayMs = 0 };
             var random = new Random(_replicas.Count);
             var store = NodeStore.OpenPlaceholder(id, random);
-            var host = new Host(id, _replicas);
+            var host = new InMemoryHost(id, _replicas);
             _replicas[id] = new Replica(
                 options, store, new StoreHealth(options), host, host, _time, random, NullLogger.Instance);
             foreach (var peer in NodeIds.Except([id]))
@@ -97,7 +97,8 @@ internal sealed class FailoverWarmUp
     }
 
     /// <summary>Delivers one replica's messages through the codec, and runs its work on the calling thread.</summary>
-    private sealed class Host(string nodeId, Dictionary<string, Replica> replicas) : IPeerNetwork, INodeThreads
+    private sealed class InMemoryHost(string nodeId, Dictionary<string, Replica> replicas)
+        : IPeerNetwork, INodeThreads
     {
         public void Send(string to, Message message)
         {

@@ -5,8 +5,8 @@ namespace KvStore.Node.Execution;
 
 /// <summary>
 /// The queue between client threads and the replication loop. Any thread enqueues commands; the loop dequeues them in
-/// order and returns their results in batches. A change of the settings goes first, because a lower write quorum may be
-/// the remedy for the very writes that fill the queue.
+/// order and returns their results in batches. Changes of the settings queue separately, because a lower write quorum
+/// may be the remedy for the very writes that fill the queue.
 /// </summary>
 /// <remarks>Members must be called on the replication loop unless they are documented as thread-safe.</remarks>
 /// <param name="logTail">The view in which blocked commands check their keys.</param>
@@ -27,6 +27,9 @@ internal sealed class CommandQueue(
 
     /// <summary>The number of commands in the queue. Thread-safe.</summary>
     public int QueuedCount => Math.Max(Volatile.Read(ref _queuedCount), 0);
+
+    /// <summary>Whether a change of the settings is queued. Thread-safe.</summary>
+    public bool HasSettingsChange => !_settingsChanges.IsEmpty;
 
     /// <summary>The number of submitted commands without a result, excluding blocked ones. Thread-safe.</summary>
     public int InFlightCount => Volatile.Read(ref _unfinishedCount) - Blocked.Count;
@@ -57,11 +60,12 @@ internal sealed class CommandQueue(
     /// <summary>Queues a command, or rejects it if the queue is full. Thread-safe.</summary>
     public void Enqueue(PendingCommand command)
     {
-        // Writes must not starve a read. Each connection limits its own reads.
         var isSettingsChange = command.UpdateSettings is not null;
         var isFull = isSettingsChange
             ? _settingsChanges.Count >= limits.MaxPendingEntries
             : QueuedCount >= limits.MaxPendingEntries || Volatile.Read(ref _queuedBytes) > MaxQueuedBytes;
+
+        // Writes must not starve a read. Each connection limits its own reads.
         if (isFull && !command.IsReadOnly)
         {
             Reject(command, "The write queue is full.");
@@ -111,21 +115,11 @@ internal sealed class CommandQueue(
     public TimeSpan GetBatchDelay(int offloadedCount) =>
         _groupCommit.GetDelay(QueuedCount, InFlightCount - offloadedCount, clock.Elapsed);
 
-    /// <summary>Removes the oldest settings change from the queue, or else the oldest command.</summary>
-    /// <param name="allowSettingsChange">Whether the command can be a settings change.</param>
-    /// <returns>Null if the queue is empty or starts with a settings change that is not allowed.</returns>
-    public PendingCommand? Dequeue(bool allowSettingsChange)
-    {
-        var queue = _settingsChanges.IsEmpty ? _queue : _settingsChanges;
-        if ((queue == _settingsChanges && !allowSettingsChange) || !queue.TryDequeue(out var command))
-        {
-            return null;
-        }
+    /// <summary>Removes the oldest command that does not change the settings; null if there is none.</summary>
+    public PendingCommand? Dequeue() => Dequeue(_queue);
 
-        Interlocked.Decrement(ref _queuedCount);
-        Interlocked.Add(ref _queuedBytes, -GetQueuedBytes(command));
-        return command;
-    }
+    /// <summary>Removes the oldest change of the settings; null if there is none.</summary>
+    public PendingCommand? DequeueSettingsChange() => Dequeue(_settingsChanges);
 
     /// <summary>Sets a command's result. The next <see cref="DispatchResults"/> publishes it.</summary>
     public void Complete(PendingCommand command, WriteResult result)
@@ -150,5 +144,16 @@ internal sealed class CommandQueue(
     {
         var bytes = command.IsExecuted ? command.Transaction!.Budget.WrittenBytes : command.RequestBytes;
         return command.Mode.IsOnDedicatedThread ? Math.Min(bytes, Limits.LargeBytes) : bytes;
+    }
+
+    private PendingCommand? Dequeue(ConcurrentQueue<PendingCommand> queue)
+    {
+        if (queue.TryDequeue(out var command))
+        {
+            Interlocked.Decrement(ref _queuedCount);
+            Interlocked.Add(ref _queuedBytes, -GetQueuedBytes(command));
+        }
+
+        return command;
     }
 }

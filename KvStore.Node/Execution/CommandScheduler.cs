@@ -4,8 +4,8 @@ using KvStore.Node.Runtime;
 namespace KvStore.Node.Execution;
 
 /// <summary>
-/// Chooses the command that <see cref="Proposer"/> handles next. That is the oldest one in the queue, except while a
-/// command that is too expensive for the loop is away on a worker thread. Used only on the replication loop.
+/// Chooses the command that <see cref="Proposer"/> handles next. That is a change of the settings, or else the oldest
+/// command, except while one that is too expensive for the loop is away on a worker thread. Used only on that loop.
 /// </summary>
 /// <remarks>
 /// <para>
@@ -109,6 +109,11 @@ internal sealed class CommandScheduler(
             return null;
         }
 
+        if (commands.HasSettingsChange)
+        {
+            return allowSettingsChange ? commands.DequeueSettingsChange() : null;
+        }
+
         // A blocked command whose key is ready goes first, so that a later command cannot take its value.
         if (allowBlocked && commands.Blocked.DequeueReady() is { } unblocked)
         {
@@ -116,7 +121,7 @@ internal sealed class CommandScheduler(
         }
 
         // The commands that were queued during the last exclusive execution go before the next one.
-        while (_heldBackCount > 0 && commands.Dequeue(allowSettingsChange) is { } heldBack)
+        while (_heldBackCount > 0 && commands.Dequeue() is { } heldBack)
         {
             _heldBackCount--;
             if (!TryPark(heldBack))
@@ -138,7 +143,7 @@ internal sealed class CommandScheduler(
             return resumed;
         }
 
-        while (commands.Dequeue(allowSettingsChange) is { } command)
+        while (commands.Dequeue() is { } command)
         {
             if (!TryPark(command))
             {

@@ -46,7 +46,7 @@ public sealed class CommandExecutorTests : IDisposable
         WeakReference EnqueueAndDequeue()
         {
             _queue.Enqueue(new PendingCommand([], arrivedAt: 1));
-            return new WeakReference(_queue.Dequeue(allowSettingsChange: true));
+            return new WeakReference(_queue.Dequeue());
         }
     }
 
@@ -218,8 +218,8 @@ public sealed class CommandExecutorTests : IDisposable
 
         Assert.IsType<WriteResult.Rejected>((await SubmitAsync("cold")).Result);
 
-        _queue.Dequeue(allowSettingsChange: true);
-        Assert.Same(deferred, _queue.Dequeue(allowSettingsChange: true));
+        _queue.Dequeue();
+        Assert.Same(deferred, _queue.Dequeue());
         Assert.Null((await SubmitAsync("cold")).Result);
     }
 
@@ -237,7 +237,11 @@ public sealed class CommandExecutorTests : IDisposable
         var held = await SubmitAsync("held");
         Assert.Same(exclusive, Dequeue());
         var later = await SubmitAsync("later");
+        var change = new PendingCommand([], arrivedAt: 1) { UpdateSettings = settings => settings };
+        await _executor.SubmitAsync(change);
 
+        Assert.Null(scheduler.Dequeue(allowWaiting: true, allowBlocked: true, allowSettingsChange: false));
+        Assert.Same(change, Dequeue());
         Assert.Same(held, Dequeue());
         Assert.Null(Dequeue());
         Assert.Same(nextExclusive, Dequeue());

@@ -40,7 +40,7 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
         var waitsForOnlyFollower = state.Quorum.VoterCount == 2 && writeQuorum > 0;
         foreach (var follower in leader.Followers)
         {
-            var snapshotIndex = follower.Peer.SnapshotIndex;
+            var snapshotIndex = follower.Peer.SnapshotIndex; // Even a learner's: it may replace a lost voter.
             if (waitsForOnlyFollower && follower is { IsVoter: true, IsProbed: true } && state.IsActive(follower.Peer))
             {
                 index = Math.Min(index, follower.MatchIndex);

@@ -32,6 +32,7 @@ internal static partial class RaftEventLog
             RaftEvent.ClusterBootstrapped e => () => ClusterBootstrapped(logger, e.Index),
             RaftEvent.LearnerPromoted e => () => LearnerPromoted(logger, e.PeerId, e.Index),
             RaftEvent.StaleStoreDetected => () => StaleStoreDetected(logger),
+            RaftEvent.RebuildDeclined => () => RebuildDeclined(logger),
             RaftEvent.FormatUpgraded e => () => FormatUpgraded(logger, e.Format),
             RaftEvent.StartupSettingsChanged e => () => StartupSettingsChanged(logger, e.WriteQuorum),
             RaftEvent.ClusterTimeInitialized e => () => ClusterTimeInitialized(logger, e.Time),
@@ -89,6 +90,10 @@ internal static partial class RaftEventLog
     [LoggerMessage(1042, LogLevel.Warning,
         "The local store is a stale copy that lacks acknowledged entries. Rejoining as a learner with a new store ID.")]
     private static partial void StaleStoreDetected(ILogger logger);
+
+    [LoggerMessage(1053, LogLevel.Warning,
+        "The reported damage has passed. It keeps its data, and rejoins as a learner with a new store ID.")]
+    private static partial void RebuildDeclined(ILogger logger);
 
     [LoggerMessage(1043, LogLevel.Information,
         "Upgraded the cluster to format {Format}. Releases that cannot read this format can no longer join.")]

@@ -60,10 +60,12 @@ internal sealed class MessageDispatcher(
         {
             case EntriesMessage { Count: > 0 } or InstallSnapshot when state.StoreState == StoreState.Placeholder:
                 break;
-            case RebuildGrant grant:
-                state.MayRebuild |= state.IsDamaged
-                    && state.Options.CanRebuild
-                    && grant.DamagedStoreId == state.StoreId;
+            case RebuildGrant grant when grant.DamagedStoreId == state.StoreId && state.IsDamaged:
+                state.MayRebuild |= state.Options.CanRebuild;
+                break;
+            case RebuildGrant grant when grant.DamagedStoreId == state.StoreId && IsCurrentLeader(peer):
+                // The damage has passed, but the leader cannot take a grant back. Only a new ID makes it void.
+                membership.RenewStoreId(new RaftEvent.RebuildDeclined());
                 break;
             case NotMember notice when IsCurrentLeader(peer) || !state.HasActiveLeader:
                 OnNotMember(peer, notice);
@@ -113,7 +115,7 @@ internal sealed class MessageDispatcher(
                 break;
             case Rejected { IsStaleStore: true } rejected
                 when IsCurrentLeader(peer) && rejected.StaleStoreId == state.StoreId:
-                membership.OnStaleStore();
+                membership.RenewStoreId(new RaftEvent.StaleStoreDetected());
                 break;
         }
     }

@@ -71,6 +71,9 @@ public abstract record RaftEvent
     /// <summary>This node's store has lost acknowledged entries, so the node rejoins as a learner (Rule 11).</summary>
     public sealed record StaleStoreDetected : RaftEvent;
 
+    /// <summary>This node has a grant but no damage, so it rejoins as a learner with its data (Rule 20).</summary>
+    public sealed record RebuildDeclined : RaftEvent;
+
     /// <summary>The leader has allowed a follower to replace its damaged store (Rule 20).</summary>
     public sealed record RebuildGranted(string PeerId, int HealthyVoters) : RaftEvent;
 

@@ -65,20 +65,12 @@ internal sealed partial class Machine : IDataDirectory
     public void SetAside()
     {
         Disk.Defects.ThrowIfFull();
-        foreach (var config in world.Oracle.PossibleConfigs.Where(config => config.IsVoter(Name)))
-        {
-            if (!config.IsElectionQuorum(other => other != Name && !world.GetMachine(other).IsAwaitingPromotion))
-            {
-                world.Oracle.Fail($"Availability: {Name} has set its store aside, but {config} then lack a majority.");
-            }
-        }
-
+        GiveUpVote("has set its store aside");
         world.Count("store set aside");
         world.Oracle.OnWiped(this);
         _setAsideAppliedIndex = Store!.State.AppliedIndex;
         Disk = new MemoryDisk { IsRebuilding = true, OnBatchDurable = Disk.OnBatchDurable };
         IsStoreDamaged = false;
-        IsAwaitingPromotion = true;
     }
 
     /// <inheritdoc />
@@ -131,5 +123,18 @@ internal sealed partial class Machine : IDataDirectory
             _supervisor = supervisor;
             Start();
         }
+    }
+
+    private void GiveUpVote(string action)
+    {
+        foreach (var config in world.Oracle.PossibleConfigs.Where(config => config.IsVoter(Name)))
+        {
+            if (!config.IsElectionQuorum(other => other != Name && !world.GetMachine(other).IsAwaitingPromotion))
+            {
+                world.Oracle.Fail($"Availability: {Name} {action}, but {config} then lack a majority.");
+            }
+        }
+
+        IsAwaitingPromotion = true;
     }
 }

@@ -473,6 +473,11 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
             world.Oracle.Fail($"Availability: the intact store of {Name} is treated as stale and loses its vote.");
         }
 
+        if (eventId.Name == nameof(RaftEvent.RebuildDeclined))
+        {
+            GiveUpVote("has renewed its store ID");
+        }
+
         if (eventId.Name == nameof(RaftEvent.ClusterBootstrapped))
         {
             // If the first node is wiped right after a bootstrap, it bootstraps again, and no store is a voter in the

@@ -46,6 +46,27 @@ public sealed class RebuildTests
     }
 
     [Fact]
+    public void A_node_that_restarts_without_its_damage_after_a_grant_keeps_its_data_and_counts_as_healthy_again()
+    {
+        var machine = _cluster.World.GetMachine("follower1");
+        var leader = _cluster.GetRaft("leader");
+        var term = leader.Term;
+        _cluster.World.Network.Filter = (_, _, message) => message is not RebuildGrant;
+        machine.Post(replica => replica.RaftNode.MarkDamaged());
+        _cluster.WaitUntil(() => _cluster.World.Counts.Get(nameof(RaftEvent.RebuildGranted)) == 1);
+
+        machine.Restart();
+        _cluster.Heal();
+        _cluster.Wait(5);
+
+        Assert.Equal(0, SetAsideCount);
+        _cluster.Crash("follower2");
+        DamageStore(_cluster, "follower3"); // Its rebuild needs all of the other four voters.
+        _cluster.WaitUntil(() => SetAsideCount == 1);
+        Assert.Equal(term, leader.Term);
+    }
+
+    [Fact]
     public void Two_of_six_stores_are_rebuilt_at_once()
     {
         DamageStore(_cluster, "leader", "follower1");

@@ -36,14 +36,14 @@ internal sealed class Membership(RaftState state)
     }
 
     /// <summary>
-    /// Gives this node's store a new ID, because the leader has found it to be a stale copy. Under the new ID the node
-    /// is a learner: its earlier acknowledgements and its vote do not count until it is promoted.
+    /// Gives this node's store a new ID, because the leader no longer trusts the old one. Under the new ID the node is
+    /// a learner: its earlier acknowledgements and its vote do not count until it is promoted.
     /// </summary>
-    public void OnStaleStore()
+    public void RenewStoreId(RaftEvent reason)
     {
         state.Output.NewStoreId = CreateId();
         state.Follower!.RequestProbe();
-        state.Output.Emit(new RaftEvent.StaleStoreDetected());
+        state.Output.Emit(reason);
     }
 
     /// <summary>Ends a rebuild once the store's promotion is committed, persisted and visible (Rule 20).</summary>

@@ -18,9 +18,7 @@ internal sealed class RebuildGrants(RaftState state)
     {
         // The leader's own store must be healthy, because the new stores are copied from it. While a membership change
         // is uncommitted, it is not known which quorum the next election needs.
-        if (state.IsDamaged
-            || state.Roster.HasUncommittedChange
-            || !Array.Exists(followers, static follower => follower.IsDamaged))
+        if (state.IsDamaged || state.Roster.HasUncommittedChange || !Array.Exists(followers, NeedsGrant))
         {
             return;
         }
@@ -31,7 +29,7 @@ internal sealed class RebuildGrants(RaftState state)
             return;
         }
 
-        foreach (var follower in followers.Where(static follower => follower is { IsProbed: true, IsDamaged: true }))
+        foreach (var follower in followers.Where(NeedsGrant))
         {
             if (_grantedStoreIds.Add(follower.StoreId))
             {
@@ -53,4 +51,8 @@ internal sealed class RebuildGrants(RaftState state)
             && state.IsActive(follower.Peer)
             && !isDamaged;
     }
+
+    // A node that has restarted before it could use its grant, and finds no damage now, must learn of the grant too.
+    private bool NeedsGrant(Progress follower) =>
+        follower.IsProbed && (follower.IsDamaged || _grantedStoreIds.Contains(follower.StoreId));
 }

@@ -92,7 +92,7 @@ internal static partial class RaftEventLog
     private static partial void StaleStoreDetected(ILogger logger);
 
     [LoggerMessage(1053, LogLevel.Warning,
-        "The reported damage has passed. It keeps its data, and rejoins as a learner with a new store ID.")]
+        "No damage is known since the restart. Keeping the data, and rejoining as a learner with a new store ID.")]
     private static partial void RebuildDeclined(ILogger logger);
 
     [LoggerMessage(1043, LogLevel.Information,

@@ -18,6 +18,11 @@ internal sealed class MessageDispatcher(
             return; // Rule 16: a peer that cannot read the cluster's format is ignored.
         }
 
+        if (state.Output.NewStoreId is not null)
+        {
+            return; // The node has given up its vote, but would act as a voter until the new ID is persisted.
+        }
+
         // Rule 4: a peer is of no use to the leader if it refuses the cluster, or if it sends these requests because it
         // does not receive the leader's messages. An empty node adopts the cluster ID before it responds to a probe.
         if (state.Leader is null || (message is not (PreVote or FetchRequest) && message.ClusterId == state.ClusterId))
@@ -64,7 +69,7 @@ internal sealed class MessageDispatcher(
                 state.MayRebuild |= state.Options.CanRebuild;
                 break;
             case RebuildGrant grant when grant.DamagedStoreId == state.StoreId && IsCurrentLeader(peer):
-                // The damage has passed, but the leader cannot take a grant back. Only a new ID makes it void.
+                // A restart has cleared the damage, but the leader cannot take a grant back. A new ID voids it.
                 membership.RenewStoreId(new RaftEvent.RebuildDeclined());
                 break;
             case NotMember notice when IsCurrentLeader(peer) || !state.HasActiveLeader:

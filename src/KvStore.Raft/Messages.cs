@@ -219,6 +219,7 @@ public sealed record AppendResponse(long MatchIndex, long VisibleIndex, IReadOnl
 }
 
 /// <summary>The leader's permission for a follower to replace its damaged store with an empty one (Rule 20).</summary>
+/// <remarks>A follower that knows of no damage any more keeps its data, and renews the store's ID instead.</remarks>
 /// <param name="DamagedStoreId">The store that the permission applies to.</param>
 public sealed record RebuildGrant(string DamagedStoreId) : Message;
 

@@ -67,6 +67,23 @@ public sealed class RebuildTests
     }
 
     [Fact]
+    public void A_node_does_not_campaign_in_the_step_in_which_it_renews_its_store_ID()
+    {
+        var term = _cluster.GetRaft("leader").Term;
+
+        _cluster.World.GetMachine("follower1").Post(replica =>
+        {
+            var raft = replica.Raft;
+            replica.Receive("leader", new RebuildGrant(raft.State.StoreId) { ClusterId = raft.ClusterId, Term = term });
+            replica.Receive("leader", new TimeoutNow { ClusterId = raft.ClusterId, Term = term });
+        });
+        _cluster.Wait(1);
+
+        Assert.Equal(1, _cluster.World.Counts.Get(nameof(RaftEvent.RebuildDeclined)));
+        Assert.Equal(term, _cluster.GetRaft("follower1").Term);
+    }
+
+    [Fact]
     public void Two_of_six_stores_are_rebuilt_at_once()
     {
         DamageStore(_cluster, "leader", "follower1");

@@ -40,7 +40,7 @@ internal static class FailoverPlot
         plot.Grid.YAxisStyle.IsVisible = false;
         plot.Font.Set("DejaVu Sans");
         plot.Title(title, size: 20);
-        plot.XLabel("milliseconds: the median, with a line to the maximum", size: 16);
+        plot.XLabel("milliseconds: the median (and a line to the maximum)", size: 16);
         plot.Legend.FontSize = FontSize;
         plot.ShowLegend(Edge.Right);
         plot.SavePng(path, WidthPx, MarginsPx + (int)(BarHeightPx * -y));
@@ -54,7 +54,7 @@ internal static class FailoverPlot
         box.LegendText = hasLegend ? bar.Store : "";
         plot.Add.Line(bar.WaitsMs.Median, y, bar.WaitsMs.Max, y).Color = color;
         var loss = bar.Lost > 0 ? $", lost {bar.Lost:N0} writes" : "";
-        var label = plot.Add.Text($" {bar.WaitsMs.Median:N0}{loss}", bar.WaitsMs.Max, y);
+        var label = plot.Add.Text($" {bar.WaitsMs.Median:N0} ({bar.WaitsMs.Max:N0}){loss}", bar.WaitsMs.Max, y);
         label.LabelAlignment = Alignment.MiddleLeft;
         label.LabelFontName = "DejaVu Sans";
         label.LabelFontSize = FontSize;

@@ -5,7 +5,7 @@ namespace KvStore.Node.Execution;
 
 /// <summary>
 /// Chooses the command that <see cref="Proposer"/> handles next. That is a change of the settings, or else the oldest
-/// command, except while one that is too expensive for the loop is away on a worker thread. Used only on that loop.
+/// command, except while one that is too expensive for the loop is away on a worker thread. Used only on the loop.
 /// </summary>
 /// <remarks>
 /// <para>

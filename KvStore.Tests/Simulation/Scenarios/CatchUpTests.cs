@@ -97,7 +97,7 @@ public sealed class CatchUpTests
         Assert.Single(_snapshotIds);
     }
 
-    // The writes commit without the follower, but fail without it.
+    // The writes commit without the follower, but need it to reach W.
     [Fact]
     public void Writes_that_wait_for_a_snapshot_are_rejected_before_they_outrun_it()
     {

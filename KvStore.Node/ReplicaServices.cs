@@ -44,6 +44,7 @@ internal static class ReplicaServices
         AddPart(replica => replica.Commands);
         AddPart(replica => replica.Executor);
         AddPart(replica => replica.ReadExecutor);
+        AddPart(replica => replica.ReadIndexes);
         AddPart(replica => replica.StatusPublisher);
         AddPart(replica => replica.Fences);
         AddPart(replica => replica.Quota);

@@ -84,6 +84,9 @@ internal sealed record NodeOptions : ReplicaOptions
     /// <summary><c>ALLOW_FLUSH</c>: whether Redis clients are allowed to delete all keys at once.</summary>
     public bool AllowFlush { get; init; }
 
+    /// <summary><c>FOLLOWER_READS</c>: whether a follower's own Redis port serves no stale values.</summary>
+    public bool HasLinearizableFollowerReads { get; init; }
+
     /// <summary><c>TRACE_KEYS</c>: whether a span names the first key of its request.</summary>
     public bool TracesKeys { get; init; }
 
@@ -164,6 +167,7 @@ internal sealed record NodeOptions : ReplicaOptions
                 "REDIS_IDLE_TIMEOUT_SECONDS", 0, int.MaxValue, 0, "when an idle client is closed, or 0 for never"),
             RedisPassword = settings.GetString("REDIS_PASSWORD"),
             AllowFlush = settings.GetString("ALLOW_FLUSH") != "false",
+            HasLinearizableFollowerReads = settings.GetString("FOLLOWER_READS") == "linearizable",
             TracesKeys = settings.GetString("TRACE_KEYS") != "false",
             KeyspaceEvents = GetKeyspaceEvents(settings),
             Eviction = GetEviction(settings),
@@ -322,6 +326,11 @@ internal sealed record NodeOptions : ReplicaOptions
         if (settings.GetString("ALLOW_FLUSH") is not (null or "true" or "false"))
         {
             settings.AddError("ALLOW_FLUSH", "true or false: whether Redis clients can delete all keys at once");
+        }
+
+        if (settings.GetString("FOLLOWER_READS") is not (null or "stale" or "linearizable"))
+        {
+            settings.AddError("FOLLOWER_READS", "stale or linearizable: what Redis clients read on a follower's port");
         }
 
         if (settings.GetString("ALLOW_SHORT_SECRET") is not (null or "true" or "false"))

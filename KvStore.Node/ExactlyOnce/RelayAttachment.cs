@@ -29,15 +29,17 @@ internal sealed class RelayAttachment(
     /// <summary>Whether this node cannot serve the client's next request.</summary>
     public bool MustDetach => session.HasRestoreFailed
         || connection.IsCloseRequested
-        || connection.Server.Status is not { IsWritableLeader: true, Term: var term }
-        || term != handshake.Attempt.Term
-        || connection.Server.Node.CatchUp.IsCatchingUp;
+        || (session.Reader is null ? !IsLeaderOfAttempt : connection.Server.Node.Unavailability is not null);
 
     /// <summary>
     /// Whether the current request only rebuilds the session, and must not be redirected although its slot may have
     /// moved since. A client would otherwise send a transaction to the new owner that has taken effect here.
     /// </summary>
     public bool RepeatsAcceptedRequest => session.IsRestoring || (session.IsRecovering && !IsInAbortedTransaction);
+
+    private bool IsLeaderOfAttempt => connection.Server.Status is { IsWritableLeader: true, Term: var term }
+        && term == handshake.Attempt.Term
+        && !connection.Server.Node.CatchUp.IsCatchingUp;
 
     // The commands inside MULTI have no receipts, so the next one is that of their EXEC.
     private bool IsInAbortedTransaction => connection.Multi is not null
@@ -91,6 +93,13 @@ internal sealed class RelayAttachment(
     /// <exception cref="LeadershipLostException">This node cannot serve the session.</exception>
     public async ValueTask RecoverAsync()
     {
+        if (connection.IsReader && !MustDetach)
+        {
+            // This shows that the node can serve reads, and brings its users up to date for the login.
+            await connection.ReadIndex.AcquireAsync();
+            return;
+        }
+
         if (MustDetach || handover.IsInProgress)
         {
             throw new LeadershipLostException();
@@ -113,6 +122,15 @@ internal sealed class RelayAttachment(
         _recoveredCharge.Set(recovered.Replies.Values.Sum(reply => (long)reply.Length + RecoveredReplyOverheadBytes));
         connection.LastWrite = (Math.Max(connection.LastWrite.Index, recovered.LastWrite?.Index ?? 0), 0);
     }
+
+    /// <summary>
+    /// Returns whether a reader must go back to its proxy before a request. Only the proxy can keep it on the same node
+    /// as the client to which it redirects its invalidations.
+    /// </summary>
+    public bool MustMoveFor(Arguments request) => session is { Reader: { } reader, IsRestoring: false }
+        && RelayReader.FindRedirectId(request) is { } id
+        && id != reader.RedirectId
+        && !connection.IsUnauthenticated;
 
     /// <summary>Forgets the replies that the proxy has received.</summary>
     public void ForgetReceivedReplies() => session.Receipts.Acknowledge(session.Delivery.ReceivedPosition);
@@ -217,6 +235,7 @@ internal sealed class RelayAttachment(
         // A session can also leave a node that goes on leading, which must not take the other sessions with it.
         var isNodeLeaving = MustDetach || handover.IsInProgress || connection.Server.IsStopping;
         var isMovingSubscriber = isNodeLeaving
+            && connection.RequiresLeader
             && !disconnectsClient
             && session is { IsRestoring: false, RecoveryFailure: null }
             && connection.HasSubscriptions;

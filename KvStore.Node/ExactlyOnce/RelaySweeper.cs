@@ -34,6 +34,10 @@ internal sealed class RelaySweeper(RedisServer server)
         {
             connection.Abort(); // Its tunnel has broken without this node noticing.
         }
+        else if (connection is { IsReader: true, Tracking: not null } && !server.Status.HasLeader)
+        {
+            connection.RequestClose(); // This node learns of no writes, so the client's cache may be going stale.
+        }
         else if (connection.IsBlocked)
         {
             // The session then sends its proxy the commit index, after which a recovery would start to read. Otherwise

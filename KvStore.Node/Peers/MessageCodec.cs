@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
+using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Storage;
 
@@ -58,6 +59,8 @@ internal static class MessageCodec
         MessageJsonContext.Default.NotMember,
         MessageJsonContext.Default.ClusterNotice,
         MessageJsonContext.Default.FitnessReport,
+        MessageJsonContext.Default.ReadIndexRequest,
+        MessageJsonContext.Default.ReadIndexResponse,
     ];
 
     private static readonly JsonSerializerOptions ReadOptions = new(MessageJsonContext.Default.Options)
@@ -233,6 +236,17 @@ internal static class MessageCodec
             return FromProtobuf(entries);
         }
 
+        if (type == typeof(ReadIndexRequest) && ReadIndexRequestFields.Parser.ParseFrom(fields) is { Sender: { } } read)
+        {
+            return FromProtobuf(read);
+        }
+
+        if (type == typeof(ReadIndexResponse)
+            && ReadIndexResponseFields.Parser.ParseFrom(fields) is { Sender: { } } index)
+        {
+            return FromProtobuf(index);
+        }
+
         return type == typeof(AppendResponse) && AppendResponseFields.Parser.ParseFrom(fields) is { Sender: { } } reply
             ? FromProtobuf(reply)
             : throw new InvalidDataException($"The message of kind {kind} is unknown, or has no sender.");
@@ -256,7 +270,7 @@ internal static class MessageCodec
         }
     }
 
-    // The two messages that accompany every batch of writes use protobuf, which is several times faster than JSON.
+    // The messages that accompany every batch of writes or reads use protobuf, which is several times faster than JSON.
     // Returns null for a message that is encoded as JSON.
     private static IMessage? ToProtobuf(Message message) => message switch
     {
@@ -299,6 +313,22 @@ internal static class MessageCodec
             BackupSnapshotTimeMs = response.Health.BackupSnapshotTimeMs,
             ArchivedUntilMs = response.Health.ArchivedUntilMs,
         },
+        ReadIndexRequest { Scripts: [] } request => new ReadIndexRequestFields
+        {
+            Sender = ToSenderFields(message),
+            Id = request.Id,
+            Kind = (int)request.Kind,
+            Accesses = { request.Accesses },
+        },
+        ReadIndexResponse response => new ReadIndexResponseFields
+        {
+            Sender = ToSenderFields(message),
+            Id = response.Id,
+            IsRefused = response.IsRefused,
+            TimeUs = response.TimeUs,
+            LastIndex = response.LastIndex,
+            SafeTimeMs = response.SafeTimeMs,
+        },
         _ => null,
     };
 
@@ -308,6 +338,25 @@ internal static class MessageCodec
         Term = message.Term,
         StoreId = message.StoreId,
         CommitIndex = message.CommitIndex,
+    };
+
+    private static ReadIndexRequest FromProtobuf(ReadIndexRequestFields fields) =>
+        new(fields.Id, (ReadIndexKind)fields.Kind)
+        {
+            ClusterId = fields.Sender.ClusterId,
+            Term = fields.Sender.Term,
+            Accesses = fields.Accesses,
+        };
+
+    private static ReadIndexResponse FromProtobuf(ReadIndexResponseFields fields) => new(fields.Id)
+    {
+        ClusterId = fields.Sender.ClusterId,
+        Term = fields.Sender.Term,
+        CommitIndex = fields.Sender.CommitIndex,
+        IsRefused = fields.IsRefused,
+        TimeUs = fields.TimeUs,
+        LastIndex = fields.LastIndex,
+        SafeTimeMs = fields.SafeTimeMs,
     };
 
     private static AppendEntries FromProtobuf(AppendEntriesFields fields) =>

@@ -30,4 +30,6 @@ namespace KvStore.Node.Peers;
 [JsonSerializable(typeof(NotMember))]
 [JsonSerializable(typeof(ClusterNotice))]
 [JsonSerializable(typeof(FitnessReport))]
+[JsonSerializable(typeof(ReadIndexRequest))]
+[JsonSerializable(typeof(ReadIndexResponse))]
 internal sealed partial class MessageJsonContext : JsonSerializerContext;

@@ -81,9 +81,12 @@ internal sealed class Replica
             options, store, Raft, Clock, network, _inbox.RunOnWorker, health, Alarms, log);
         Membership = new MembershipPublisher(options.NodeId, Raft, network);
         CatchUp = new CatchUpTracker(Raft);
-        StatusPublisher = new StatusPublisher(options.NodeId, store, Raft, Membership, network, Clock, time, log);
+        StatusPublisher = new StatusPublisher(options, store, Raft, Membership, network, Clock, time, log);
         Reads = new ReadCoordinator(store, Raft, _reads, StatusPublisher, Clock, threads);
-        ReadExecutor = new ReadExecutor(store.State, Reads, runner, _scheduler, Clock, action => Post(_ => action()));
+        ReadIndexServer = new ReadIndexServer(RaftNode, store.State, _reads, Reads, _scheduler, network, Clock);
+        ReadIndexes = new ReadIndexClient(options, RaftNode, ReadIndexServer, network, threads, Clock, random);
+        ReadExecutor = new ReadExecutor(
+            store.State, Reads, ReadIndexes, runner, _scheduler, Clock, action => Post(_ => action()));
         Views = new StoreViews(options.NodeId, store, Raft, Clock, health);
         LogWriter = new LogWriter(store, _writes, Statistics, Comparison.Hasher, Clock, time);
         Sender = new MessageSender(options.Limits, store, Raft, Statistics, network, _inbox.RunOnWorker);
@@ -133,6 +136,10 @@ internal sealed class Replica
     public ReplicaStatus Status => StatusPublisher.Current;
 
     public ReadCoordinator Reads { get; }
+
+    public ReadIndexServer ReadIndexServer { get; }
+
+    public ReadIndexClient ReadIndexes { get; }
 
     /// <summary>The entry point for client reads. Thread-safe.</summary>
     public ReadExecutor ReadExecutor { get; }
@@ -270,6 +277,7 @@ internal sealed class Replica
         _proposer.Stop(WriteResult.Rejected.Stopping);
         _writes.CompleteAllAsUnknown("The node is stopping.");
         _reads.Stop();
+        ReadIndexes.Stop();
     }
 
     private static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
@@ -297,7 +305,8 @@ internal sealed class Replica
             _proposer.ProposePending();
         }
 
-        _inbox.DeliverMessages(RaftNode, Comparison, Policies.Fitness);
+        _inbox.DeliverMessages(this);
+        ReadIndexes.SendRequests();
         if (Raft.OverdueLeaderId is { } leaderId && _network.GetSilence(leaderId) is { } silence)
         {
             RaftNode.ObserveLeaderTraffic(Raft.Now - silence);
@@ -310,6 +319,7 @@ internal sealed class Replica
         _proposer.CheckExclusiveExecution();
         _writes.CompleteReady(Now);
         _reads.CompleteReady(Now);
+        ReadIndexes.CompleteReady();
         Recovery.ScanIfDue();
         Comparison.Tick();
         SendOutput();
@@ -326,7 +336,7 @@ internal sealed class Replica
 
         var requestDeadline = Min(_scheduler.ExclusiveDeadline, Min(_writes.NextDeadline, _reads.NextDeadline));
         var nextTimer = Min(RaftNode.NextTimer, Min(Comparison.NextTimer, Policies.Fitness.NextTimer));
-        var nextDeadline = Min(nextTimer, requestDeadline);
+        var nextDeadline = Min(Min(nextTimer, ReadIndexes.NextTimer), requestDeadline);
         var wait = Min(nextDeadline - Now, Min(untilApply, untilStatus));
         if (mayPropose && _proposer.PostponedUntil is { } postponedUntil)
         {
@@ -347,6 +357,8 @@ internal sealed class Replica
         _inbox.DiscardMessages();
         _proposer.CheckExclusiveExecution();
         _proposer.ProposePending(); // Rejects the commands.
+        ReadIndexes.SendRequests();
+        ReadIndexes.CompleteReady();
         _reads.CompleteReady(Now);
         Commands.DispatchResults();
         return _inbox.HasPostedActions || _proposer.HasPending ? TimeSpan.Zero : HaltedIterationInterval;
@@ -372,6 +384,7 @@ internal sealed class Replica
         PublishHealth();
         StatusPublisher.Refresh();
         Reads.Depose();
+        ReadIndexes.ObserveTerm();
         _proposer.Stop(WriteResult.Rejected.Stopping with { Reason = reason });
         _writes.CompleteAllAsUnknown(reason);
         Sender.CloseSnapshots();
@@ -393,6 +406,7 @@ internal sealed class Replica
     {
         UpdateClock();
         ReportEvents(ready.Events);
+        ReadIndexes.ObserveTerm();
         foreach (var change in ready.LogChanges)
         {
             LogWriter.ProcessLogChange(change);
@@ -420,6 +434,11 @@ internal sealed class Replica
         }
 
         SendOutput();
+        if (!Store.State.HasPendingSnapshot)
+        {
+            ReadIndexes.CompleteReady();
+        }
+
         var fsyncTime = LogWriter.Persist(ready);
         LogWriter.MakeVisible(ready.NewlyVisible);
         foreach (var (to, message) in ready.MessagesAfterSync)
@@ -435,6 +454,7 @@ internal sealed class Replica
             Reads.AdvanceSafeTime();
         }
 
+        ReadIndexes.OnVisible();
         CatchUp.Update();
         Failovers.Update();
         PublishMembers();

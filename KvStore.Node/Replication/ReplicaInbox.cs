@@ -72,25 +72,30 @@ internal sealed class ReplicaInbox(INodeThreads threads, StoreHealth health, Clu
         _raftInputs.Add(new RaftInput(peer, Message: null, isConnected, format, url));
 
     /// <summary>Delivers the messages and the changes of connections, in the order of their arrival.</summary>
-    public void DeliverMessages(RaftNode raft, StateComparison comparison, FitnessExchange fitness)
+    public void DeliverMessages(Replica replica)
     {
         foreach (var (peer, message, isConnected, format, url) in _raftInputs)
         {
-            if (message is null)
+            switch (message)
             {
-                raft.SetConnected(peer, isConnected, format, url);
-            }
-            else if (message is ScrubMessage scrub)
-            {
-                comparison.Receive(peer, scrub);
-            }
-            else if (message is FitnessReport report)
-            {
-                fitness.Receive(peer, report);
-            }
-            else
-            {
-                raft.Step(peer, message);
+                case null:
+                    replica.RaftNode.SetConnected(peer, isConnected, format, url);
+                    break;
+                case ReadIndexRequest request:
+                    replica.ReadIndexServer.Receive(peer, request);
+                    break;
+                case ReadIndexResponse response:
+                    replica.ReadIndexes.Receive(peer, response);
+                    break;
+                case ScrubMessage scrub:
+                    replica.Comparison.Receive(peer, scrub);
+                    break;
+                case FitnessReport report:
+                    replica.Policies.Fitness.Receive(peer, report);
+                    break;
+                default:
+                    replica.RaftNode.Step(peer, message);
+                    break;
             }
         }
 

@@ -10,6 +10,8 @@ internal static class NodeTracing
 {
     private static readonly ActivitySource Source = new("KvStore.Node");
 
+    public static bool IsEnabled => Source.HasListeners();
+
     /// <summary>Starts a child span.</summary>
     /// <returns>Null if the parent is not sampled or there is no listener.</returns>
     public static Activity? Start(
@@ -21,14 +23,16 @@ internal static class NodeTracing
     /// <returns>Null if the command is not sampled.</returns>
     public static Activity? StartRequest(string name, ActivityContext parent)
     {
-        var span = Source.HasListeners() ? StartDetached(name, ActivityKind.Server, parent) : null;
+        var span = IsEnabled ? StartDetached(name, ActivityKind.Server, parent) : null;
         return span is { IsAllDataRequested: true } ? span : null;
     }
 
-    /// <summary>Records a child span that has just finished, for the log entry at an index.</summary>
-    public static void Record(string name, ActivityContext parent, TimeSpan duration, long index)
+    /// <summary>Records a child span that has finished, for the log entry at an index.</summary>
+    /// <param name="age">How long ago it has finished.</param>
+    public static void Record(
+        string name, ActivityContext parent, TimeSpan duration, long index, TimeSpan age = default)
     {
-        var endedAt = DateTimeOffset.UtcNow; // The clock of all other spans.
+        var endedAt = DateTimeOffset.UtcNow - age; // The clock of all other spans.
         using var span = Start(name, ActivityKind.Internal, parent, endedAt - duration);
         span?.SetTag("kvstore.version", index).SetEndTime(endedAt.UtcDateTime);
     }

@@ -32,6 +32,6 @@ public sealed class AttemptHistoryTests
         Assert.Equal(isSentAgain, canContinue);
     }
 
-    private static Leader CreateLeader(long term) =>
-        new(new LeaderClaim("node", term, new Uri("http://node"), null, false, TimeSpan.Zero), CancellationToken.None);
+    private static Upstream CreateLeader(long term) =>
+        new(new NodeClaim("node", term, new Uri("http://node"), null, false, TimeSpan.Zero), CancellationToken.None);
 }

@@ -8,7 +8,7 @@ namespace KvStore.Tests.Proxy;
 public sealed class SubscriberGateTests
 {
     private readonly FakeTimeProvider _time = new();
-    private readonly Leader _next = CreateLeader(CancellationToken.None);
+    private readonly Upstream _next = CreateLeader(CancellationToken.None);
 
     [Fact]
     public async Task Requests_wait_for_each_subscriber_also_when_it_returns_to_the_same_leader()
@@ -61,8 +61,8 @@ public sealed class SubscriberGateTests
         Assert.False(subscriber.IsAborted);
     }
 
-    private static Leader CreateLeader(CancellationToken retired) =>
-        new(new LeaderClaim("leader", Term: 1, new Uri("http://leader"), null, false, WriteTimeout: default), retired);
+    private static Upstream CreateLeader(CancellationToken retired) =>
+        new(new NodeClaim("leader", Term: 1, new Uri("http://leader"), null, false, WriteTimeout: default), retired);
 
     private sealed class Client : DefaultConnectionContext
     {

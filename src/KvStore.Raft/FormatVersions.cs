@@ -28,6 +28,9 @@ public static class FormatVersions
     /// <summary>The first format whose nodes read each other's reports of their fitness to lead.</summary>
     public const int FitnessReports = 8;
 
+    /// <summary>The first format whose leader gives its followers a read index.</summary>
+    public const int FollowerReads = 9;
+
     /// <summary>The latest format that this release can read.</summary>
-    public const int Latest = 8;
+    public const int Latest = 9;
 }

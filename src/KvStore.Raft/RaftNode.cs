@@ -214,6 +214,12 @@ public sealed class RaftNode
     /// <summary>Makes a leader send a heartbeat in this step, because reads need its lease to go on.</summary>
     public void RenewLease() => _state.Leader?.RequestHeartbeat();
 
+    /// <summary>Makes a leader hold no entries back from a follower, because reads wait there (Rule 25).</summary>
+    public void ExpediteReplication(Progress follower) => follower.ReadAt = _state.Now;
+
+    /// <summary>Tells a follower a commit index that the leader of its current term has reported.</summary>
+    public void ObserveLeaderCommit(long index) => _state.Follower?.ObserveLeaderCommit(index);
+
     /// <summary>
     /// Starts to transfer leadership (Rule 13), unless this node is not the leader or is already transferring it. The
     /// driver decides when and to whom, and proposes nothing meanwhile. An event reports the outcome.

@@ -218,6 +218,9 @@ public sealed class RaftStatus
     /// <summary>Returns a member or a connected node; null for any other ID.</summary>
     public Peer? FindPeer(string id) => _state.Roster.Find(id);
 
+    /// <summary>Returns the progress of another member; null for any other ID, or unless this node leads.</summary>
+    public Progress? FindFollower(string id) => _state.Leader?.FindFollower(id);
+
     /// <summary>Returns the size of the entries after an index, rounded to whole batches.</summary>
     public long GetLogBytesAfter(long index) => _state.Log.BytesBetween(index, _state.LastIndex);
 

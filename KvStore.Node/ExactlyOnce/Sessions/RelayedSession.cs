@@ -50,6 +50,9 @@ internal sealed class RelayedSession(
     /// <summary>Frames what is written for the client.</summary>
     public RelayFrameWriter Output => output;
 
+    /// <inheritdoc cref="RelayHandshake.Reader"/>
+    public RelayReader? Reader { get; } = handshake.Reader;
+
     /// <summary>Collects the replies for the log.</summary>
     public required ReceiptWriter Receipts { get; init; }
 
@@ -125,7 +128,7 @@ internal sealed class RelayedSession(
     public void Record(in Reply reply, Command? command, bool isResp3)
     {
         // No receipt needs a reply between two requests or a push. Inside MULTI, a recovery queues the commands again.
-        if (_requestEnd == _position || reply.Kind == ReplyKind.Push || isInMulti())
+        if (Reader is not null || _requestEnd == _position || reply.Kind == ReplyKind.Push || isInMulti())
         {
             return;
         }

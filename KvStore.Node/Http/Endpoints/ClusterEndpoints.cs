@@ -68,6 +68,8 @@ internal static class ClusterEndpoints
         response.Headers[NodeInfo.WriteTimeoutHeaderName] = $"{(long)options.WriteTimeout.TotalMilliseconds}";
         var status = await nodeStatus.RefreshAsync();
         response.Headers[NodeInfo.VersionHeaderName] = $"{status.Version}";
+        response.Headers[NodeInfo.ReadersHeaderName] =
+            status.ReadableFollowers is { } readable ? $"[{string.Join(',', readable)}]" : "?";
         if (status.IsLeader && status.LeaderChange?.IsUnplanned() == true)
         {
             response.Headers[NodeInfo.UnplannedHeaderName] = "1";

@@ -2,6 +2,7 @@ using System.IO.Hashing;
 using System.Runtime.InteropServices;
 using KvStore.Client;
 using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
 using KvStore.Node.Sharding;
 using KvStore.Storage;
 using KvStore.Transport;
@@ -38,7 +39,7 @@ internal static class ReadEndpoints
             .Produces<KeysInfo>();
         app.MapGet("/keys/{key}", GetKeyAsync)
             .WithSummary("Read a key")
-            .WithDescription("With `latest=true`, the read is linearizable, and followers redirect it to the leader.")
+            .WithDescription("With `latest=true`, the read is linearizable, also on a follower.")
             .WithKeyInPath()
             .WithDatabase()
             .WithPreconditionHeaders()
@@ -55,7 +56,8 @@ internal static class ReadEndpoints
             .Produces<DigestInfo>();
     }
 
-    private static async ValueTask<IResult> GetKeyAsync(HttpContext context, string? latest, ReadExecutor reads)
+    private static async ValueTask<IResult> GetKeyAsync(
+        HttpContext context, string? latest, ReadExecutor reads, ClusterTime clock)
     {
         if (latest is not (null or "true" or "false"))
         {
@@ -83,7 +85,9 @@ internal static class ReadEndpoints
         var sessionPosition = session ?? default;
         var memory = HttpMemory.Of(context);
         CollectionJson.RenderedKey read = default;
-        var outcome = (await reads.ReadAsync(Read, consistency, sessionPosition)).Outcome;
+        var startedAt = clock.Elapsed;
+        var (outcome, ticket, _) = await reads.ReadAsync(Read, consistency, sessionPosition);
+        ticket.Index?.Trace(Activity.Current?.Context ?? default, startedAt, clock.Elapsed);
         while (outcome == ReadOutcome.Ready && read.Result is null)
         {
             // The margin lets a value grow a little while the request waits.

@@ -63,7 +63,7 @@ internal static class SessionToken
             ReadOutcome.SessionLost => SessionLost(sessionPosition),
             ReadOutcome.NotLeader => LeaderRouting.RedirectToLeader(context),
             _ when context.Request.Query["latest"] == "true" || sessionPosition == default => ApiProblem.Unavailable(
-                "Too few followers confirmed that this node is still the leader. Retry in a moment."),
+                "Too few nodes confirmed that this node has the latest writes. Retry in a moment."),
             _ => ApiProblem.Unavailable(
                 $"This node has not caught up with the session token {sessionPosition}. "
                 + "Retry in a moment, or use another node."),

@@ -66,7 +66,7 @@ internal static class LeaderRouting
         return MethodNotAllowed.AsNotLeader(FindUrl(context, leaderId)) with { Allow = allowed };
     }
 
-    /// <summary>Redirects a linearizable read (<c>?latest=true</c>) to the leader with a 307.</summary>
+    /// <summary>Redirects a linearizable read that this node cannot serve to the leader, with a 307.</summary>
     /// <remarks>
     /// Unlike a write, a read is safe for clients to resend automatically. Proxying the read instead would hide from
     /// the client which node is the leader and how to reach it.
@@ -82,7 +82,7 @@ internal static class LeaderRouting
         _ = RequestTarget.TryGetEncodedKey(context, out var encodedKey);
         return new ApiProblem(
             StatusCodes.Status307TemporaryRedirect,
-            $"Only the leader serves reads with latest=true. Send the request to {leaderUrl}.")
+            $"This node cannot get the latest writes now. Send the request to {leaderUrl}.")
         {
             Leader = leaderUrl,
             IsNotLeader = true,

@@ -44,7 +44,7 @@ internal static class ClientInfo
         var flags = string.Concat(
             connection.HasSubscriptions ? "P" : "",
             connection.Multi is null ? "" : "x",
-            connection.BlockedCommand is not null || connection.IsPaused ? "b" : "");
+            connection is not { BlockedCommand: null, BlockedRead: null, IsPaused: false } ? "b" : "");
         return flags.Length > 0 ? flags : "N";
     }
 }

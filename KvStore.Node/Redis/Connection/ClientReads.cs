@@ -9,14 +9,21 @@ using KvStore.Transport;
 namespace KvStore.Node.Redis;
 
 /// <summary>
-/// Serves one client's reads of the visible state. They are local on a follower, and linearizable on the leader.
+/// Serves one client's reads. They are linearizable on the leader and under a read index, and otherwise local.
 /// </summary>
 internal sealed class ClientReads(RedisConnection connection)
 {
+    private const string ReaderError =
+        "READONLY You can't write against a read only replica. Send writes to the primary endpoint.";
+
     private readonly RedisServer _server = connection.Server;
 
     /// <inheritdoc cref="IRedisCaller.ReadOnlyError"/>
-    public string? ReadOnlyError { get; private set; }
+    public string? ReadOnlyError
+    {
+        get => connection.IsReader ? ReaderError : field;
+        private set;
+    }
 
     /// <summary>Serves a read, on the current thread if it can, and adds its reply to the reply queue.</summary>
     /// <returns>A task that completes when the client's next command may start.</returns>
@@ -26,11 +33,12 @@ internal sealed class ClientReads(RedisConnection connection)
         // right there, without a thread switch and a separate packet for each.
         using var diskPermit = _server.Threads.TryAcquireDiskReadPermit();
         var mode = diskPermit.IsAcquired ? ExecutionMode.ThreadPool : ExecutionMode.Inline;
-        var txn = _server.InlineReads.Value!;
+        var index = connection.ReadIndex.Current;
+        var txn = (index is null ? _server.InlineReads : _server.ReadIndexReads).Value!;
         var values = txn.Values ??= new ValueBuffer();
         values.Reset();
         var read = new InlineRead(connection, handler, request);
-        if (_server.Reads.TryRead(ref read, txn, mode, out var ticket) is { } nextMode)
+        if (_server.Reads.TryRead(ref read, txn, mode, out var ticket, index) is { } nextMode)
         {
             return ContinueAsync(handler, request, nextMode);
         }
@@ -42,7 +50,8 @@ internal sealed class ClientReads(RedisConnection connection)
 
         txn.SideEffects?.Apply();
         connection.Calls.RecordLookups(txn.Lookups);
-        if (NeedsConfirmation(txn, read.Reply) && Confirm(ticket, txn.ReadPosition) is { } confirmation)
+        if (NeedsConfirmation(txn, read.Reply)
+            && Confirm(ticket, ticket.GetDependency(txn), request) is { } confirmation)
         {
             var detached = Detach(read.Reply);
 
@@ -94,7 +103,8 @@ internal sealed class ClientReads(RedisConnection connection)
             connection.Aborts.ThrowIfHandedOver(run.Reply);
             charge.Set(bytes);
             _server.Statistics.RecordLookups(run.Lookups);
-            var confirmation = allowsStale || run.Position is not { } position ? null : Confirm(run.Ticket, position);
+            var confirmation =
+                allowsStale || run.Position is not { } position ? null : Confirm(run.Ticket, position, request);
             return confirmation is null
                 ? run.Reply
                 : await new UnconfirmedRead(this, run.Reply, confirmation).GetReplyAsync();
@@ -133,21 +143,38 @@ internal sealed class ClientReads(RedisConnection connection)
     /// <exception cref="LeadershipLostException">The client's proxy can repeat the read on the next leader.</exception>
     public Reply RefuseRead(ReadOutcome outcome)
     {
+        if (connection.IsReader || (_server.Options.HasLinearizableFollowerReads && connection.Relay is null))
+        {
+            return Reply.Error(RefuseWithoutIndex());
+        }
+
         var isInDoubt = outcome == ReadOutcome.NotLeader || _server.Status.IsLeadershipInDoubt;
         return connection.RequiresLeader && isInDoubt
             ? throw new LeadershipLostException()
             : DescribeUnconfirmed(outcome);
     }
 
+    /// <summary>Returns the error for a read that has got no read index.</summary>
+    /// <exception cref="LeadershipLostException">The client's proxy can repeat the read on another node.</exception>
+    public string RefuseWithoutIndex() => connection.IsReader
+        ? throw new LeadershipLostException()
+        : "TRYAGAIN No leader with a quorum confirms that this node is up to date. Try again, or use another node.";
+
     private async Task<Run> RunAsync(DataHandler handler, Arguments request, ExecutionMode mode, bool allowsStale)
     {
         Reply reply = default;
-        var (_, ticket, txn) = await _server.Reads.ReadAsync(
+        var (outcome, ticket, txn) = await _server.Reads.ReadAsync(
             txn => reply = connection.RunHandler(handler, txn, request, connection.Database),
             allowsStale ? ReadConsistency.Local : ReadConsistency.Lease,
-            mode: mode);
-        LogPosition? position = NeedsConfirmation(txn!, reply) ? txn!.ReadPosition : null;
-        return new Run(reply, ticket, position, txn!.Lookups, txn.SideEffects);
+            mode: mode,
+            index: allowsStale ? null : connection.ReadIndex.Current);
+        if (txn is null)
+        {
+            return new Run(RefuseRead(outcome), ticket, Position: null, Lookups: default, SideEffects: null);
+        }
+
+        LogPosition? position = NeedsConfirmation(txn, reply) ? ticket.GetDependency(txn) : null;
+        return new Run(reply, ticket, position, txn.Lookups, txn.SideEffects);
     }
 
     // A leader that wakes from a pause must not publish what the proxy has given up, after what came later.
@@ -158,9 +185,17 @@ internal sealed class ClientReads(RedisConnection connection)
         connection.ExecuteInOrderAsync((_, request) => ReadAsync(handler, request, mode), request);
 
     // Returns null if the reply can be sent at once.
-    private Task<ReadOutcome>? Confirm(in ReadTicket ticket, LogPosition position)
+    private Task<ReadOutcome>? Confirm(in ReadTicket ticket, LogPosition position, Arguments request)
     {
-        if (!ticket.IsLeader && (connection.KnowsNodeIsLeader || connection.RequiresLeader))
+        if (ticket.Index is { } index)
+        {
+            return connection.ReadIndex.Confirm(index, position, request);
+        }
+
+        var expectsLatest = connection.KnowsNodeIsLeader
+            || connection.Relay is not null
+            || _server.Options.HasLinearizableFollowerReads;
+        if (!ticket.IsLeader && expectsLatest)
         {
             // The client would take a local read for a linearizable one. Reconnecting makes it look for the leader.
             connection.RequestClose();

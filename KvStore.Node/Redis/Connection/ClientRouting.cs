@@ -28,7 +28,7 @@ internal sealed class ClientRouting(RedisConnection connection, ShardRouter rout
         if (router.Route(command, request) is not { } error)
         {
             ForgetAbortedWatch(command, request);
-            return FindNonMemberRefusal(command, request) ?? command.Name switch
+            return FindNonMemberRefusal(command, request) ?? RedirectWrite(command, request) ?? command.Name switch
             {
                 "unwatch" => EndWatch(),
                 "exec" when connection.Multi?.Slot >= 0 && router.Problem is { } problem => $"CLUSTERDOWN {problem}",
@@ -83,6 +83,12 @@ internal sealed class ClientRouting(RedisConnection connection, ShardRouter rout
             connection.Replies.Add(Reply.Push("sunsubscribe", channel.Memory, channels.Count));
         }
     }
+
+    // A replica of Redis Cluster sends a write to its master.
+    private string? RedirectWrite(Command command, Arguments request) =>
+        connection.IsReader && command.NeedsLeader(request) && RequestSlots.Find(command, request) is >= 0 and var slot
+            ? $"MOVED {slot} {router.FindAddress(router.Options.Name)!.RedisAddress}"
+            : null;
 
     private string? FindNonMemberRefusal(Command command, Arguments request)
     {

@@ -28,7 +28,7 @@ internal sealed class CommandAborts(RedisConnection connection)
         if ((connection.RequiresLeader && !connection.Server.Status.IsWritableLeader)
             || (connection.Server.IsStopping && (steps > MaxStepsWhileStopping || HasDelayedShutdown())))
         {
-            _isHandingOver = connection.RequiresLeader;
+            _isHandingOver = connection.Relay is not null;
             throw new ExecutionAbortedException(StoppingError);
         }
     }

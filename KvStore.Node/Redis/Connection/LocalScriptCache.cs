@@ -51,6 +51,15 @@ internal sealed class LocalScriptCache
         }
     }
 
+    /// <summary>Forgets a script that the log has now, so that a flush on the leader applies to it.</summary>
+    public void Remove(string sha1)
+    {
+        lock (_writeLock)
+        {
+            _chargedBytes -= _scripts.TryRemove(sha1, out var script) ? script.ChargedBytes : 0;
+        }
+    }
+
     public void Clear()
     {
         lock (_writeLock)

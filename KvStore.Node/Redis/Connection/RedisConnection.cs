@@ -43,6 +43,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
             pipe.Output, Account, server.PubSub, server.Statistics, Calls, pipe.Input.CancelPendingRead);
         Output = new ClientOutput(this);
         Reads = new ClientReads(this);
+        ReadIndex = new ClientReadIndex(this);
         Aborts = new CommandAborts(this);
         Memory = new ClientMemory(this);
         Routing = server.Shards is { } router ? new ClientRouting(this, router) : null;
@@ -59,6 +60,11 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     public ClientOutput Output { get; }
 
     public ClientReads Reads { get; }
+
+    public ClientReadIndex ReadIndex { get; }
+
+    /// <summary>Null unless the client <see cref="IsReader"/>.</summary>
+    public UnsharedScripts? UnsharedScripts { get; private set; }
 
     public CommandAborts Aborts { get; }
 
@@ -120,7 +126,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// <summary>The commands queued since <c>MULTI</c>, or null outside a transaction.</summary>
     public MultiState? Multi { get; set; }
 
-    /// <summary>Ends the client's latest <c>WAIT</c> for <c>CLIENT UNBLOCK</c>; completed once that is over.</summary>
+    /// <summary>Ends a <c>WAIT</c> or a blocked read for <c>CLIENT UNBLOCK</c>; completed once that is over.</summary>
     public TaskCompletionSource<Reply>? WaitUnblocking { get; set; }
 
     /// <summary>The keys that the next <c>EXEC</c> checks, or null if there are none.</summary>
@@ -183,7 +189,17 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// Whether only the leader may serve this client. On any other node, a command must throw
     /// <see cref="LeadershipLostException"/> rather than return an error or a stale value.
     /// </summary>
-    public bool RequiresLeader => Relay is not null;
+    public bool RequiresLeader => Relay is { Reader: null };
+
+    /// <summary>Whether the client uses the reader endpoint. Even the leader is then a replica to it.</summary>
+    public bool IsReader => Relay is { Reader: not null };
+
+    /// <summary>Wakes a blocked read, which has to notice <see cref="RequestClose"/>; null if there is none.</summary>
+    public TaskCompletionSource? BlockedRead
+    {
+        get => Volatile.Read(ref field);
+        set => Interlocked.Exchange(ref field, value);
+    }
 
     /// <summary>Whether the client has its replies and has sent no more. Any thread may read it.</summary>
     public bool IsIdle { get; set; }
@@ -238,7 +254,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         Server.Info.Format(txn, sections, this);
 
     /// <inheritdoc/>
-    public int CountAcknowledgements() => RequiresLeader || Server.Status.IsWritableLeader
+    public int CountAcknowledgements() => RequiresLeader || (!IsReader && Server.Status.IsWritableLeader)
         ? LastWrite.ReplicatedTo
         : throw new CommandException("ERR WAIT cannot be used with replica instances.");
 
@@ -323,7 +339,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// Returns the leader's ID if this node is a follower that may run the client's scripts itself, or else null.
     /// </summary>
     public string? FindRemoteLeader() =>
-        !RequiresLeader && Server.Status is { IsLeader: false, LeaderId: { } leaderId } ? leaderId : null;
+        Relay is null && Server.Status is { IsLeader: false, LeaderId: { } leaderId } ? leaderId : null;
 
     /// <summary>Returns the client's pub/sub state, creating it on first use.</summary>
     public Subscriber GetOrCreateSubscriber() => Subscriber ??= new Subscriber(Account, ScheduleWake)
@@ -378,6 +394,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     {
         Interlocked.Exchange(ref _isCloseRequested, true);
         Volatile.Read(ref _pauseInterrupted)?.TrySetResult();
+        BlockedRead?.TrySetResult();
         Wake();
     }
 
@@ -416,7 +433,10 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// A socket thread first serves its ready sockets, so the messages that all of them publish reach a subscriber in
     /// one packet.
     /// </remarks>
-    public void ScheduleWake() => _transport.Post(this);
+    public void ScheduleWake() => Post(this);
+
+    /// <summary>Runs short work on the thread that serves this client, but never within the call.</summary>
+    public void Post(IThreadPoolWorkItem work) => _transport.Post(work);
 
     /// <summary>Closes the connection immediately, and discards unsent replies. Thread-safe.</summary>
     public void Abort() => _transport.Abort();
@@ -476,7 +496,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         {
             var woken = PrepareToWait();
             await Output.SendReadyAsync();
-            if (!Output.IsBackedUp || IsKilled || (RequiresLeader && IsCloseRequested))
+            if (!Output.IsBackedUp || IsKilled || (Relay is not null && IsCloseRequested))
             {
                 break;
             }
@@ -520,6 +540,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         _relayedAddress = clientAddress;
         Ticket.SetClientAddress(RemoteEndPoint as IPEndPoint);
         Relay = relay;
+        UnsharedScripts = IsReader ? new UnsharedScripts(this) : null;
         Replies.RelayThrough(relay);
     }
 

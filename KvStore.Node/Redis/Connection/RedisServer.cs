@@ -23,6 +23,7 @@ internal sealed record RedisServer(
     ClientPause Pause,
     AttemptFences Fences,
     ReadExecutor Reads,
+    ReadIndexClient ReadIndexes,
     NodeThreads Threads,
     PeerDirectory Peers,
     AdvertisedAddresses Addresses,
@@ -67,6 +68,11 @@ internal sealed record RedisServer(
     /// </summary>
     public ThreadLocal<Transaction> InlineReads { get; } = new(Reads.CreateTransaction);
 
+    /// <summary>Like <see cref="InlineReads"/>, the transactions of the reads under a read index.</summary>
+    public ThreadLocal<Transaction> ReadIndexReads { get; } = new(Reads.CreateReadIndexTransaction);
+
+    public BlockedReads BlockedReads { get; } = new(Store.State);
+
     /// <summary>A token that is canceled when the node begins to shut down.</summary>
     public CancellationToken Stopping => Lifetime.ApplicationStopping;
 
@@ -94,5 +100,9 @@ internal sealed record RedisServer(
         return $"READONLY You can't write against a read only replica. The leader is {leader}.";
     }
 
-    public void Dispose() => InlineReads.Dispose();
+    public void Dispose()
+    {
+        InlineReads.Dispose();
+        ReadIndexReads.Dispose();
+    }
 }

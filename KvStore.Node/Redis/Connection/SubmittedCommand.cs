@@ -132,6 +132,11 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     /// <summary>Executes the command and waits for its reply, for a caller that has no other in flight.</summary>
     public async Task<Reply> RunAsync()
     {
+        if (_connection.IsReader)
+        {
+            return Reply.Error(_connection.Reads.ReadOnlyError!);
+        }
+
         if (!CanSubmit)
         {
             return await _connection.Reads.ReadAsync(_handler, _request);

@@ -1,4 +1,5 @@
 using KvStore.Commands;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Transport;
@@ -44,6 +45,11 @@ internal static class BlockingExecution
         var handler = DataCommand.WithSaveAndErrorReplies(AuthorizeAndRun);
         using var timeout = new LinkedTimeout(connection.Server.Time, connection.Disconnected);
         timeout.CancelAfter(wait.Timeout);
+        if (!command.IsWrite && connection.ReadIndex.Current is not null)
+        {
+            return await ReadUntilServedAsync(connection, handler, request, wait, timeout.Token);
+        }
+
         var key = wait.Keys.First();
         SubmittedCommand submitted;
         Reply reply;
@@ -82,6 +88,67 @@ internal static class BlockingExecution
             connection.Session.Refresh();
             IRedisCaller.Require(txn).Authorize(command, request, AclContext.TopLevel, txn);
             return (wait.Handler ?? command.Handler)(txn, request);
+        }
+    }
+
+    // A follower has no queue of commands, so the client reads again whenever one of its keys may have changed.
+    private static async Task<Reply> ReadUntilServedAsync(
+        RedisConnection connection, DataHandler handler, Arguments request, KeyWait wait, CancellationToken timeout)
+    {
+        DatabaseKey[] keys = [.. wait.Keys.Select(key => new DatabaseKey(connection.Database, key))];
+        var unblocking = new TaskCompletionSource<Reply>(TaskCreationOptions.RunContinuationsAsynchronously);
+        await using var timing = timeout.Register(() => unblocking.TrySetResult(Reply.NullArray));
+        try
+        {
+            do
+            {
+                if (await ReadOrWaitAsync() is { Kind: not ReplyKind.NullArray } reply)
+                {
+                    return reply;
+                }
+            }
+            while (!unblocking.Task.IsCompleted && !connection.IsCloseRequested);
+        }
+        finally
+        {
+            connection.BlockedRead = null;
+            unblocking.TrySetResult(Reply.NullArray);
+        }
+
+        if (connection.Disconnected.IsCancellationRequested)
+        {
+            return connection.CloseAfter(Reply.NullArray);
+        }
+
+        return connection is { IsReader: true, IsCloseRequested: true, IsKilled: false }
+            ? throw new LeadershipLostException()
+            : await unblocking.Task;
+
+        async Task<Reply> ReadOrWaitAsync()
+        {
+            var woken = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            connection.BlockedRead = woken;
+            connection.Server.BlockedReads.Add(keys, woken);
+            try
+            {
+                if (connection.ReadIndex.IsNeededFor(request) && await connection.ReadIndex.AcquireAsync() is { } error)
+                {
+                    return Reply.Error(error);
+                }
+
+                var reply = await connection.Reads.ReadAsync(handler, request);
+                if (reply.Kind == ReplyKind.NullArray && !connection.IsCloseRequested)
+                {
+                    connection.WaitUnblocking = unblocking;
+                    await Task.WhenAny(woken.Task, unblocking.Task);
+                }
+
+                return reply;
+            }
+            finally
+            {
+                connection.Server.BlockedReads.Remove(keys, woken);
+            }
         }
     }
 }

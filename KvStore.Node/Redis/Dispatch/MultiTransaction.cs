@@ -115,6 +115,11 @@ internal sealed class MultiTransaction(MultiState multi)
             multi.Slot = RequestSlots.Combine(multi.Slot, RequestSlots.Find(command, request));
         }
 
+        if (caller.ReadOnlyError is { } readOnly && command.NeedsLeader(request))
+        {
+            return readOnly;
+        }
+
         multi.Add(command, request);
         return null;
     }

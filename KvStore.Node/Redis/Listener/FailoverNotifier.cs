@@ -72,7 +72,7 @@ internal sealed class FailoverNotifier(RedisServer server)
             .Select(connection => connection.Application)
             .ToHashSet();
 
-        foreach (var connection in connections.Where(connection => !connection.RequiresLeader))
+        foreach (var connection in connections.Where(connection => connection.Relay is null))
         {
             var connectedAfterChange = _leaderId is not null && connection.ConnectedAt >= leaderKnownAt;
             if (connectedAfterChange || connection.IsPubSubOnly || exemptApplications.Contains(connection.Application))

@@ -35,7 +35,7 @@ internal static class PausedRequests
             if (connection.IsCloseRequested)
             {
                 // The request must not run here. The request loop hands a proxy's client over before it would.
-                connection.IsClosing = !connection.RequiresLeader;
+                connection.IsClosing = connection.Relay is null;
                 break;
             }
 

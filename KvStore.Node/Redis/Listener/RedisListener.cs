@@ -38,8 +38,8 @@ internal sealed class RedisListener(RedisServer server, ListenerFactory listener
             return;
         }
 
-        var listener =
-            await listeners.BindRedisAsync(port, MaxUnsentBytes, server.Options.Certificates, cancellationToken);
+        var listener = await listeners.BindRedisAsync(
+            "REDIS_PORT", port, MaxUnsentBytes, server.Options.Certificates, cancellationToken);
         logger.ListeningForRedis($"{listener.EndPoint}");
         server.Addresses.RedisPort = listener.EndPoint.Port;
         _runTask = RunAsync(listener);
@@ -56,6 +56,7 @@ internal sealed class RedisListener(RedisServer server, ListenerFactory listener
             using var closed = new CancellationTokenSource();
             var pubSub = server.PubSub.RunAsync(closed.Token);
             var stopping = server.Stopping;
+            server.Loop.Post(ScriptCache.AcceptShared);
             var backgroundTasks = Task.WhenAll(
                 listener.AcceptAsync(client => StartServing(client, tunnel: null), logger, stopping),
                 new FailoverNotifier(server).RunAsync(stopping),

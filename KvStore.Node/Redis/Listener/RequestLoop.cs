@@ -136,13 +136,20 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                     continue;
                 }
 
+                string? readError = null;
+                if (connection.ReadIndex.IsNeededFor(request))
+                {
+                    readError = await connection.ReadIndex.AcquireAsync();
+                    BeginTurn();
+                }
+
                 if ((_server.Pause.IsActive || _server.Shards is { IsHoldingRequests: true })
                     && !await PausedRequests.WaitAsync(connection, request))
                 {
                     break;
                 }
 
-                if (_relay is { MustDetach: true })
+                if (_relay is not null && (_relay.MustDetach || _relay.MustMoveFor(request)))
                 {
                     await _output.DrainAsync(drainAll: true);
                     throw new LeadershipLostException();
@@ -157,7 +164,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 BeginRequest(request, _requestEnd - requestStart);
                 try
                 {
-                    await DispatchAsync(request);
+                    await DispatchAsync(request, readError);
                 }
                 catch (CommandException e)
                 {
@@ -174,6 +181,11 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 {
                     await SendRepliesAsync();
                 }
+            }
+
+            if (connection.UnsharedScripts is { IsEmpty: false } scripts)
+            {
+                await scripts.ShareAsync();
             }
 
             CloseIfInputIsInvalid(batchBytes);
@@ -196,6 +208,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     private void OnWoken(bool isInputComplete)
     {
         connection.IsIdle = false;
+        connection.ReadIndex.Reset();
         _isInputComplete = isInputComplete;
         _isLastBatch = isInputComplete || connection.IsCloseRequested;
         _shouldCheckLeader = connection.TakeLeaderCheckRequest();
@@ -420,7 +433,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         || (Thread.CurrentThread.IsThreadPoolThread
             && ++_threadPoolRequestCount % RedisConnection.MaxKeysPerYield == 0);
 
-    private ValueTask DispatchAsync(Arguments request)
+    private ValueTask DispatchAsync(Arguments request, string? readError)
     {
         _calls.Current = null; // A rejected request does not count as a call.
         if (_relay?.TryAnswerFromReceipt(request) is { } answering)
@@ -432,7 +445,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             _unauthenticated is { Requests: >= MaxUnauthenticatedRequests } or { Bytes: > MaxUnauthenticatedBytes }
             && connection.IsUnauthenticated;
         connection.IsClosing |= isOverLimit;
-        var unavailable = connection.HasSession ? null : connection.TryStartSession();
+        var unavailable = connection.HasSession ? readError : connection.TryStartSession();
         if (unavailable is not null || isOverLimit)
         {
             Reject(request, unavailable ?? connection.Session.DescribeMissingLogin(TooManyRequests));
@@ -496,6 +509,12 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         if (_route?.Invoke(command, request) is { } redirection)
         {
             Reject(request, redirection);
+            return ValueTask.CompletedTask;
+        }
+
+        if (connection.IsReader && command.NeedsLeader(request))
+        {
+            Reject(request, connection.Reads.ReadOnlyError!);
             return ValueTask.CompletedTask;
         }
 

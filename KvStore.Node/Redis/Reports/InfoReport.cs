@@ -163,7 +163,7 @@ internal sealed class InfoReport(
             $"maxclients:{server.Admission.MaxClients}",
             $"client_recent_max_input_buffer:{GetMaxBytes(MemoryUse.Input, MemoryUse.ReadAhead, MemoryUse.Request)}",
             $"client_recent_max_output_buffer:{GetMaxBytes(MemoryUse.Output, MemoryUse.Messages)}",
-            $"blocked_clients:{commands.Blocked.Count + pausedCount}",
+            $"blocked_clients:{commands.Blocked.Count + server.BlockedReads.Count + pausedCount}",
             $"tracking_clients:{connections.Count(connection => connection.Tracking is not null)}",
             $"pubsub_clients:{connections.Count(connection => connection.HasSubscriptions)}",
         ];

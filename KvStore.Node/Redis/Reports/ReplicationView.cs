@@ -24,8 +24,27 @@ internal static class ReplicationView
             return status with { Role = "leader", HasLostQuorum = false, Peers = [] };
         }
 
+        if (connection.IsReader)
+        {
+            return status with { Role = "follower" };
+        }
+
         connection.KnowsNodeIsLeader = status.IsWritableLeader;
         return status;
+    }
+
+    /// <summary>Returns the master that a replica names to a client. For a reader it is the primary endpoint.</summary>
+    public static Uri? FindMasterUrl(RedisConnection connection, ReplicaStatus status)
+    {
+        if (connection.Relay?.Reader is not { } reader)
+        {
+            return FindLeaderUrl(connection.Server.Peers, status);
+        }
+
+        var shards = connection.Server.Options.Sharding;
+        return shards?.Find(shards.Name) is { } shard
+            ? new UriBuilder("redis", shard.Host, shard.Port).Uri
+            : new Uri($"redis://{reader.Primary}");
     }
 
     /// <summary>Returns the Redis address of the leader, or null if the leader is unknown or is this node.</summary>
@@ -56,7 +75,7 @@ internal static class ReplicationView
         var status = GetStatusForClient(connection);
         var roleLines = status.IsWritableLeader
             ? DescribeAsMaster(GetConnectedVoters(peers, status))
-            : DescribeAsReplica(FindLeaderUrl(peers, status), status);
+            : DescribeAsReplica(FindMasterUrl(connection, status), status);
 
         // The log takes the place of the backlog, and an offset is a log index.
         return
@@ -88,7 +107,7 @@ internal static class ReplicationView
         $"master_link_status:{(leaderUrl is null ? "down" : "up")}",
         status.Peers.FirstOrDefault(peer => peer.NodeId == status.LeaderId).SinceContact is { } silence
             ? $"master_last_io_seconds_ago:{silence.TotalSeconds:0}"
-            : "master_last_io_seconds_ago:-1",
+            : $"master_last_io_seconds_ago:{(leaderUrl is null ? -1 : 0)}",
         $"slave_repl_offset:{status.LastIndex}",
         "slave_read_only:1",
         "connected_slaves:0",

@@ -43,8 +43,7 @@ internal sealed class TrackingTable
     public TrackingTable(NodeStore store, MemoryBudget budget)
     {
         _budget = budget;
-        store.State.OnVisible = EnqueueVisibleEntry;
-        store.State.IsObserved = () => _clientCount > 0;
+        store.State.Observe(EnqueueVisibleEntry, isNeeded: () => _clientCount > 0);
     }
 
     /// <summary>Starts tracking for a client, or picks up its new options.</summary>

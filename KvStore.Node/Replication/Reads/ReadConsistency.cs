@@ -9,12 +9,12 @@ internal enum ReadConsistency
     /// <summary>It also sees every entry up to its session's position.</summary>
     Session,
 
-    /// <summary>It is linearizable without relying on clocks: a read-index round confirms the leader.</summary>
+    /// <summary>It is linearizable on any node, without relying on clocks: a quorum confirms the leader.</summary>
     Linearizable,
 
     /// <summary>
-    /// It is local on a follower. On the leader it is linearizable once the caller has confirmed its
-    /// <see cref="ReadTicket"/>, which usually takes only the lease.
+    /// It is linearizable once the caller has confirmed its <see cref="ReadTicket"/>, which usually takes only the
+    /// lease. On a follower it is local, unless the caller brings a <see cref="ReadIndex"/>.
     /// </summary>
     Lease,
 }

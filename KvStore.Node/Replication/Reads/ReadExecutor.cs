@@ -21,7 +21,7 @@ namespace KvStore.Node.Replication;
 /// the latest expiry that it has found passed, and the earliest that it has found still ahead.
 /// </para>
 /// <para>
-/// <b>On a follower</b> that is all, as it is for a local or session read on any node. Such a read may be stale: it can
+/// <b>For a local or session read</b> that is all, on a follower as on the leader. Such a read may be stale: it can
 /// report a key as expired whose renewal has not arrived yet, and the next read then finds the key again.
 /// </para>
 /// <para>
@@ -52,6 +52,11 @@ namespace KvStore.Node.Replication;
 /// <see cref="CommandScheduler.TryPushWriteTime"/> has ordered the write after it, or else once the write has ended.
 /// </para>
 /// <para>
+/// <b>Under a <see cref="ReadIndex"/></b> a follower has the leader's log tail and the leader's time, and so reads as
+/// the leader would. Its visible state would not do, because simulated lag leaves gaps in that. The result waits until
+/// what it has read is committed and visible.
+/// </para>
+/// <para>
 /// <b>After a failover</b> the old leader may serve reads until its lease ends, so <see cref="Proposer"/> holds back a
 /// write that has found something alive which expires before then. The new leader continues the cluster time, but can
 /// be behind by the delay of a message, which extends TTLs by as much (Rule 15 in docs/replication.md). If it takes
@@ -62,6 +67,7 @@ namespace KvStore.Node.Replication;
 internal sealed class ReadExecutor(
     StateMachine state,
     ReadCoordinator coordinator,
+    ReadIndexClient indexes,
     CommandRunner runner,
     CommandScheduler scheduler,
     ClusterTime clock,
@@ -70,20 +76,25 @@ internal sealed class ReadExecutor(
     /// <summary>Creates a transaction that one thread can reuse for every <see cref="TryRead"/>.</summary>
     public Transaction CreateTransaction() => CreateTransaction(state.Visible);
 
+    /// <summary>Creates such a transaction for the reads under a <see cref="ReadIndex"/>.</summary>
+    public Transaction CreateReadIndexTransaction() =>
+        new(state.LogTail) { ContinuesAfterCacheMiss = true, AccessLog = indexes.Accesses };
+
     /// <summary>Makes the first run of a <see cref="ReadConsistency.Lease"/> read, without allocating.</summary>
     /// <remarks>The caller applies the <see cref="Transaction.SideEffects"/> if it keeps the result.</remarks>
     /// <param name="mode">The mode that the calling thread allows.</param>
     /// <returns>Null on success; otherwise the mode in which <see cref="ReadAsync"/> continues.</returns>
     public ExecutionMode? TryRead<THandler>(
-        ref THandler handler, Transaction txn, ExecutionMode mode, out ReadTicket ticket)
+        ref THandler handler, Transaction txn, ExecutionMode mode, out ReadTicket ticket, ReadIndex? index = null)
         where THandler : ICommandHandler
     {
-        ticket = coordinator.BeginRead();
         if (mode == ExecutionMode.Inline && !state.IsIndexing)
         {
+            ticket = default;
             return ExecutionMode.ThreadPool; // Indexing takes long, and can wait for the disk.
         }
 
+        ticket = BeginRead(index);
         txn.BeginAt(ticket.NowUs);
         var result = runner.Run(ref handler, txn, mode);
         txn.CloseTrees();
@@ -92,7 +103,7 @@ internal sealed class ReadExecutor(
             ExceptionDispatchInfo.Throw(failure);
         }
 
-        if (result.Interruption is null && IsValid(txn, ticket.SafeTimeMs))
+        if (result.Interruption is null && IsValid(txn, ticket))
         {
             return null;
         }
@@ -105,15 +116,17 @@ internal sealed class ReadExecutor(
     /// <param name="handler">See <see cref="ICommandHandler"/>. The task fails with its exception.</param>
     /// <param name="after">The latest position that the client's session has seen.</param>
     /// <param name="mode">The mode of the first run.</param>
+    /// <param name="index">For a <see cref="ReadConsistency.Lease"/> read: one requested after it arrived.</param>
     public Task<FinishedRead> ReadAsync(
         Action<Transaction> handler,
         ReadConsistency consistency,
         LogPosition after = default,
-        ExecutionMode mode = ExecutionMode.Inline)
+        ExecutionMode mode = ExecutionMode.Inline,
+        ReadIndex? index = null)
     {
         // Continuations never run on the loop, and never occupy a dedicated thread.
         var completion = new TaskCompletionSource<FinishedRead>(TaskCreationOptions.RunContinuationsAsynchronously);
-        Start(handler, consistency, after, mode, completion.SetResult, completion.SetException);
+        Start(handler, consistency, after, mode, completion.SetResult, completion.SetException, index);
         return completion.Task;
     }
 
@@ -124,10 +137,16 @@ internal sealed class ReadExecutor(
         LogPosition after,
         ExecutionMode mode,
         Action<FinishedRead> onFinished,
-        Action<Exception> onFailed)
+        Action<Exception> onFailed,
+        ReadIndex? index = null)
     {
-        var read = new Read(handler, consistency, after, onFinished, onFailed);
-        if (consistency == ReadConsistency.Session)
+        var asksLeader = consistency == ReadConsistency.Linearizable && !coordinator.BeginRead().IsLeader;
+        var read = new Read(handler, consistency, after, onFinished, onFailed)
+        {
+            UsesIndex = asksLeader || index is not null,
+            Index = index,
+        };
+        if (consistency == ReadConsistency.Session || (asksLeader && after.Index > 0))
         {
             AwaitSession(read);
         }
@@ -139,6 +158,9 @@ internal sealed class ReadExecutor(
 
     private static Transaction CreateTransaction(KeySource source) => new(source) { ContinuesAfterCacheMiss = true };
 
+    private ReadTicket BeginRead(ReadIndex? index) =>
+        index is null ? coordinator.BeginRead() : new ReadTicket(index, state.LogEnd);
+
     // Checks a run of the visible state that writes could interleave with. What it has read must be of one point in
     // time. On the leader, which passes a safe time other than the maximum, it must also agree with the writes on what
     // has expired:
@@ -146,13 +168,31 @@ internal sealed class ReadExecutor(
     // - Whatever it has found alive must still be alive now. Suppose that MGET a b starts at 999, and a expires at
     //   1000. At 1001 a script finds a missing, and therefore sets b. If the MGET is slow enough to see that b, it
     //   would return both keys, which never existed together.
-    private bool IsValid(Transaction txn, long safeTimeMs)
+    //   Under a read index the present time is unknown, so the run must not have seen such a write at all.
+    private bool IsValid(Transaction txn, in ReadTicket ticket)
     {
         ref var time = ref txn.Clock;
+        var safeTimeMs = ticket.SafeTimeMs;
         return txn.IsConsistent
+            && !ticket.IsOutdated
             && time.LatestExpiryMs <= safeTimeMs
-            && (safeTimeMs == long.MaxValue || time.NextExpiryMs == long.MaxValue || clock.NowMs < time.NextExpiryMs);
+            && (safeTimeMs == long.MaxValue
+                || time.NextExpiryMs == long.MaxValue
+                || (ticket.Index is null ? clock.NowMs < time.NextExpiryMs : !ticket.HasReadLaterEntry(txn)));
     }
+
+    private void AwaitIndex(Read read, ReadIndexKind kind, ExecutionMode mode) =>
+        indexes.Request(kind, (outcome, index) =>
+        {
+            if (index is null)
+            {
+                read.OnFinished(new FinishedRead(outcome, Ticket: default, Transaction: null));
+                return;
+            }
+
+            read.Index = index;
+            Continue(read, mode == ExecutionMode.Inline ? ExecutionMode.ThreadPool : mode);
+        });
 
     private void AwaitSession(Read read) => post(() => coordinator.ReadAfter(read.After, outcome =>
     {
@@ -173,7 +213,12 @@ internal sealed class ReadExecutor(
 
     private void Continue(Read read, ExecutionMode mode)
     {
-        if (mode == ExecutionMode.Inline && state.IsIndexing)
+        if (read is { UsesIndex: true, Index: null })
+        {
+            var usesLease = read.Consistency == ReadConsistency.Lease;
+            AwaitIndex(read, usesLease ? ReadIndexKind.Lease : ReadIndexKind.Quorum, mode);
+        }
+        else if (mode == ExecutionMode.Inline && state.IsIndexing)
         {
             RunOptimistically(read, mode);
         }
@@ -194,9 +239,11 @@ internal sealed class ReadExecutor(
 
     private void RunOptimistically(Read read, ExecutionMode mode)
     {
-        var isLinearizable = read.Consistency == ReadConsistency.Linearizable;
-        var txn = CreateTransaction(isLinearizable ? state.LogTail : state.Visible);
-        var ticket = coordinator.BeginRead();
+        var isLinearizable = read is { Consistency: ReadConsistency.Linearizable, UsesIndex: false };
+        var txn = read.UsesIndex
+            ? CreateReadIndexTransaction()
+            : CreateTransaction(isLinearizable ? state.LogTail : state.Visible);
+        var ticket = BeginRead(read.Index);
         txn.BeginAt(ticket.NowUs);
         if (!TryRun(read, txn, mode))
         {
@@ -211,9 +258,9 @@ internal sealed class ReadExecutor(
         {
             AwaitSession(read);
         }
-        else if (IsValid(txn, read.Consistency == ReadConsistency.Lease ? ticket.SafeTimeMs : long.MaxValue))
+        else if (read.UsesIndex || read.Consistency == ReadConsistency.Lease ? IsValid(txn, ticket) : txn.IsConsistent)
         {
-            read.Finish(ReadOutcome.Ready, ticket, txn);
+            FinishRun(read, ticket, txn);
         }
         else
         {
@@ -247,6 +294,12 @@ internal sealed class ReadExecutor(
             return;
         }
 
+        if (read.UsesIndex)
+        {
+            StartUnderIndex(read, mode);
+            return;
+        }
+
         var ticket = coordinator.BeginRead();
         var readsLogTail = read.Consistency == ReadConsistency.Linearizable
             || (read.Consistency == ReadConsistency.Lease && ticket.IsLeader);
@@ -256,6 +309,47 @@ internal sealed class ReadExecutor(
             || (read.HasMetUnsafeExpiry && scheduler.TryPushWriteTime(ticket.NowUs / 1_000));
         var safeTimeMs = trustsAllExpiries ? long.MaxValue : GetSafeTimeMs(ticket);
         var txn = CreateTransaction(readsLogTail ? state.LogTail : state.Visible);
+        RunIsolated(read, ticket, txn, mode, () =>
+        {
+            if (txn.Clock.LatestExpiryMs > safeTimeMs)
+            {
+                read.HasMetUnsafeExpiry = true;
+                Continue(read, mode);
+            }
+            else
+            {
+                FinishRun(read, ticket, txn);
+            }
+        });
+    }
+
+    private void StartUnderIndex(Read read, ExecutionMode mode)
+    {
+        var ticket = BeginRead(read.Index);
+        if (ticket.IsOutdated)
+        {
+            runner.Release(mode);
+            read.Index = null;
+            Continue(read, mode);
+            return;
+        }
+
+        var txn = CreateReadIndexTransaction();
+        RunIsolated(read, ticket, txn, mode, () =>
+        {
+            if (txn.Clock.LatestExpiryMs > ticket.SafeTimeMs)
+            {
+                AwaitIndex(read, ReadIndexKind.SafeTime, mode);
+            }
+            else
+            {
+                FinishRun(read, ticket, txn);
+            }
+        });
+    }
+
+    private void RunIsolated(Read read, in ReadTicket ticket, Transaction txn, ExecutionMode mode, Action onCompleted)
+    {
         var pinned = mode.IsPinned ? txn.Source.Pin() : null;
         txn.BeginAt(ticket.NowUs, pinned);
         if (mode.IsOnLoop)
@@ -271,19 +365,28 @@ internal sealed class ReadExecutor(
         {
             var isCompleted = TryRun(read, txn, mode);
             pinned?.Dispose();
-            if (isCompleted && txn.Clock.LatestExpiryMs > safeTimeMs)
+            if (isCompleted)
             {
-                read.HasMetUnsafeExpiry = true;
-                Continue(read, mode);
+                onCompleted();
             }
-            else if (isCompleted && read.Consistency == ReadConsistency.Linearizable)
-            {
-                post(() => Confirm(read, ticket, txn));
-            }
-            else if (isCompleted)
-            {
-                read.Finish(ReadOutcome.Ready, ticket, txn);
-            }
+        }
+    }
+
+    // The caller of a lease read confirms the result itself, so that its pipeline can go on meanwhile.
+    private void FinishRun(Read read, ReadTicket ticket, Transaction txn)
+    {
+        var dependency = ticket.GetDependency(txn);
+        if (read.Consistency != ReadConsistency.Linearizable || ticket.Index?.IsCommitted(dependency) == true)
+        {
+            read.Finish(ReadOutcome.Ready, ticket, txn);
+        }
+        else if (ticket.Index is { } index)
+        {
+            index.Confirm(dependency, outcome => read.Finish(outcome, ticket, txn));
+        }
+        else
+        {
+            post(() => Confirm(read, ticket, txn));
         }
     }
 
@@ -330,6 +433,11 @@ internal sealed class ReadExecutor(
 
         /// <summary>Whether a run has found something expired that a backdated command might be renewing.</summary>
         public bool HasMetUnsafeExpiry { get; set; }
+
+        /// <summary>Whether every run is under a <see cref="ReadIndex"/>, whichever role the node has then.</summary>
+        public bool UsesIndex { get; init; }
+
+        public ReadIndex? Index { get; set; }
 
         public void Execute(Transaction txn) => Handler(txn);
 

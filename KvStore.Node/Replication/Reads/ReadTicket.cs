@@ -1,10 +1,12 @@
 using KvStore.Node.Runtime;
+using KvStore.Storage;
 
 namespace KvStore.Node.Replication;
 
 /// <summary>
 /// This node's leadership at the start of a read of the visible state. It determines when the result may be returned:
-/// at once on a follower, where the read is local, and once it is linearizable on the leader.
+/// at once on a follower, where the read is local, and once it is linearizable on the leader. A read under a
+/// <see cref="ReadIndex"/> is linearizable on any node.
 /// </summary>
 /// <remarks>
 /// The lease need only be valid at the start. The visible state then has every committed write, and whatever it gains
@@ -13,6 +15,7 @@ namespace KvStore.Node.Replication;
 internal readonly struct ReadTicket
 {
     private readonly LeaderReads? _reads;
+    private readonly LogEnd _logEnd;
 
     /// <param name="reads">The node's current or most recent term as leader; null on any other follower.</param>
     public ReadTicket(LeaderReads? reads, ClusterTime clock)
@@ -29,10 +32,30 @@ internal readonly struct ReadTicket
         }
     }
 
+    /// <summary>Starts a read of the log tail at the leader's time. This node's clock plays no part.</summary>
+    /// <remarks>
+    /// The log may have grown since the leader's response. A later write may have found more keys expired, so the read
+    /// then takes place at the time of that write.
+    /// </remarks>
+    public ReadTicket(ReadIndex index, LogEnd logEnd)
+    {
+        Index = index;
+        _logEnd = logEnd;
+        NowUs = Math.Max(index.Leader.TimeUs, logEnd.WriteTimeMs * 1_000);
+        SafeTimeMs = Math.Max(index.Leader.SafeTimeMs, logEnd.WriteTimeMs);
+    }
+
+    /// <summary>The index under which the read runs, if any.</summary>
+    public ReadIndex? Index { get; }
+
+    /// <summary>Whether the read needs a new index: the term is over, or a later write's time is unknown.</summary>
+    public bool IsOutdated => Index is not null
+        && (!Index.IsCurrent || (_logEnd.WriteTimeMs == 0 && _logEnd.WriteIndex > Index.Leader.LastIndex));
+
     /// <summary>The cluster time at the start, in microseconds since the Unix epoch.</summary>
     public long NowUs { get; }
 
-    /// <summary>The <see cref="LeaderReads.SafeTimeMs"/> at the start; the maximum value on a follower.</summary>
+    /// <summary>The time up to which expiries are certain; the maximum value for a follower's local read.</summary>
     public long SafeTimeMs { get; }
 
     /// <summary>Whether the node was the leader, as far as it knew.</summary>
@@ -44,13 +67,21 @@ internal readonly struct ReadTicket
     /// <summary>Whether the node held a lease, so that no other leader had committed anything newer.</summary>
     public bool HasLease { get; }
 
+    /// <summary>Returns whether a run under an index has seen an entry that arrived after its start.</summary>
+    public bool HasReadLaterEntry(Transaction txn) => txn.ReadPosition.Index > _logEnd.Position.Index;
+
+    /// <summary>Returns the last entry on which a result depends: for a value, or as the proof of an expiry.</summary>
+    public LogPosition GetDependency(Transaction txn) => txn.Clock.LatestExpiryMs > Index?.Leader.SafeTimeMs
+        ? txn.ReadPosition.Max(_logEnd.Position)
+        : txn.ReadPosition;
+
     /// <summary>Returns whether the result can be returned without <see cref="ConfirmAsync"/>.</summary>
     /// <param name="position">The latest log position that the read has observed.</param>
     public bool IsConfirmed(LogPosition position)
     {
         if (_reads is null)
         {
-            return true;
+            return Index?.IsCommitted(position) ?? true;
         }
 
         var isCommitted = position.Index <= _reads.CommitIndex;
@@ -61,5 +92,6 @@ internal readonly struct ReadTicket
     }
 
     /// <summary>Waits for the confirmation of a result for which <see cref="IsConfirmed"/> is false.</summary>
+    /// <remarks>With an <see cref="Index"/>, use <see cref="ReadIndex.Confirm"/> instead.</remarks>
     public Task<ReadOutcome> ConfirmAsync(LogPosition position) => _reads!.ConfirmAsync(position.Index);
 }

@@ -47,7 +47,10 @@ internal sealed record ReplicaStatus(
     /// <summary>Why the leader has been elected; null if there is none.</summary>
     public LeaderChange? LeaderChange { get; init; }
 
-    /// <summary>Differs from the previous status's if the node's leadership or the members have changed.</summary>
+    /// <summary>The followers that should serve readers; null unless this node leads, and knows them.</summary>
+    public IReadOnlyList<string>? ReadableFollowers { get; init; }
+
+    /// <summary>Changes with the node's leadership, the members and the <see cref="ReadableFollowers"/>.</summary>
     public long Version { get; init; }
 
     /// <summary>The lag that delays writes; null if it is off or there is no follower.</summary>

@@ -9,7 +9,7 @@ namespace KvStore.Node.Replication;
 /// must be used on the loop unless they are documented as thread-safe.
 /// </summary>
 internal sealed class StatusPublisher(
-    string nodeId,
+    RaftOptions options,
     NodeStore store,
     RaftStatus raft,
     MembershipPublisher membership,
@@ -22,6 +22,7 @@ internal sealed class StatusPublisher(
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(20);
 
     private readonly ClusterDiagnosis _diagnosis = new(raft, network);
+    private readonly ReadableFollowers _readable = new(raft, options.Timeouts);
     private volatile ReplicaStatus _current = null!; // The replica's constructor publishes the first one.
     private volatile string? _joinProblem;
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -61,11 +62,13 @@ internal sealed class StatusPublisher(
     /// <summary>Publishes and returns an up-to-date status.</summary>
     public ReplicaStatus Refresh()
     {
+        var readable = _readable.Update();
         var hasChanged = _current is { } previous
             && ((previous.IsLeader ? previous.Term != raft.Term || raft.IsHalted : raft.Role == Role.Leader)
+                || !AreEqual(previous.ReadableFollowers, readable)
                 || (previous.Members != raft.Members && !previous.Members.SequenceEqual(raft.Members)));
         _version += hasChanged ? 1 : 0;
-        _current = CreateStatus();
+        _current = CreateStatus(readable);
         if (hasChanged)
         {
             Interlocked.Exchange(ref _changed, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
@@ -100,12 +103,15 @@ internal sealed class StatusPublisher(
         return hasLogAdvanced ? dueAt - now : TimeSpan.MaxValue;
     }
 
-    private ReplicaStatus CreateStatus()
+    private static bool AreEqual(IReadOnlyList<string>? left, IReadOnlyList<string>? right) =>
+        left is null || right is null ? left == right : left.SequenceEqual(right);
+
+    private ReplicaStatus CreateStatus(IReadOnlyList<string>? readableFollowers)
     {
         var exclusion = raft.ExclusionReason ?? _diagnosis.DescribeRefusedConnections();
         if (exclusion is not null && exclusion != _loggedExclusion)
         {
-            log.NodeExcluded(nodeId, exclusion);
+            log.NodeExcluded(options.NodeId, exclusion);
         }
 
         if (raft is { Settings: { MaxDelayMs: > 0 } settings, FollowerCount: > 0 }
@@ -118,13 +124,13 @@ internal sealed class StatusPublisher(
         if (!_hasWarnedOfSingleNodeSetting && raft is { InitialNodes.Count: 1, CommittedMembers.Count: > 1 })
         {
             _hasWarnedOfSingleNodeSetting = true;
-            log.SingleNodeSettingOutgrown(nodeId);
+            log.SingleNodeSettingOutgrown(options.NodeId);
         }
 
         _loggedExclusion = exclusion;
         exclusion ??= (raft.ClusterId.Length == 0 ? _joinProblem : null) ?? membership.Problem;
         return new ReplicaStatus(
-            NodeId: nodeId,
+            NodeId: options.NodeId,
             Role: RoleNames[(int)raft.Role],
             HasLostQuorum: raft.HasLostQuorum,
             LeaderId: raft.ActiveLeaderId,
@@ -147,6 +153,7 @@ internal sealed class StatusPublisher(
             IsLeadershipInDoubt: raft.IsLeadershipInDoubt)
         {
             LeaderChange = raft.ActiveLeaderId is null ? null : _leaderChange,
+            ReadableFollowers = readableFollowers,
             Version = _version,
         };
     }

@@ -14,6 +14,9 @@ public sealed class TestProxy : InProcessHost
     {
     }
 
+    /// <summary>The port of the reader endpoint.</summary>
+    public int ReaderPort => Services.GetRequiredService<ProxyOptions>().ReaderPort!.Value;
+
     internal LeaderTracker Tracker => Services.GetRequiredService<LeaderTracker>();
 
     /// <summary>Starts a proxy with environment variables, which must include <c>NODES</c> or <c>JOIN</c>.</summary>
@@ -23,6 +26,7 @@ public sealed class TestProxy : InProcessHost
         {
             ["urls"] = $"http://127.0.0.1:{FreePort.Next()}",
             ["REDIS_PORT"] = $"{FreePort.Next()}",
+            ["READER_PORT"] = $"{FreePort.Next()}",
             ["LEADER_TIMEOUT_MS"] = "60000", // An election on a busy machine can take long.
         };
         var app = await StartApplicationAsync(

@@ -45,12 +45,23 @@ public sealed record NodeInfo(
     /// <summary>The response header that is present if <see cref="IsUnplannedLeader"/>.</summary>
     public const string UnplannedHeaderName = "KvStore-Unplanned-Leader";
 
+    /// <summary>The response header that has <see cref="ReadableFollowers"/>: <c>[a,b]</c>, or <c>?</c>.</summary>
+    public const string ReadersHeaderName = "KvStore-Readers";
+
     /// <summary>How long a request waits for news at most. The response then shows that the node still works.</summary>
     public static readonly TimeSpan MaxHoldTime = TimeSpan.FromSeconds(2);
 
     /// <summary>Changes with the node's leadership and the members; null if its release cannot wait for news.</summary>
     [JsonIgnore]
     public string? Version { get; internal set; }
+
+    /// <summary>Whether the node's release can serve the clients of a reader endpoint.</summary>
+    [JsonIgnore]
+    public bool SupportsReaders { get; internal set; }
+
+    /// <summary>The IDs of the followers that keep up; null unless the node leads, and knows them.</summary>
+    [JsonIgnore]
+    public IReadOnlyList<string>? ReadableFollowers { get; internal set; }
 
     /// <summary>Whether the node leads although its predecessor has not handed over.</summary>
     [JsonIgnore]

@@ -10,6 +10,7 @@ internal sealed record ProxyOptions
     public const int DefaultHttpPort = 8090;
 
     private const int DefaultRedisPort = 6390;
+    private const int DefaultReaderPort = 6391;
     private const int DefaultLeaderTimeoutMs = 10_000;
     private const int MaxLeaderTimeoutMs = 600_000;
 
@@ -21,6 +22,9 @@ internal sealed record ProxyOptions
 
     /// <summary><c>REDIS_PORT</c>: the port for Redis clients; 0 for any free port.</summary>
     public int RedisPort { get; init; }
+
+    /// <summary><c>READER_PORT</c>: the port of the reader endpoint; 0 for any free port, and null for none.</summary>
+    public int? ReaderPort { get; init; }
 
     /// <summary><c>LEADER_TIMEOUT_MS</c>: how long a request waits for a leader before it is rejected.</summary>
     public TimeSpan LeaderTimeout { get; init; }
@@ -46,6 +50,11 @@ internal sealed record ProxyOptions
         var settings = new SettingsReader(name => configuration[name]);
         var secret = settings.GetClusterSecret();
         var seeds = ClusterSeeds.Read(settings);
+
+        // Proxies that share a machine have chosen their own ports, and must not collide on this one.
+        var hasReaderPort = settings.GetString("READER_PORT") is not null || settings.GetString("REDIS_PORT") is null;
+        var readerPort = settings.GetInteger(
+            "READER_PORT", 0, ushort.MaxValue, DefaultReaderPort, "the port of the reader endpoint, or 0 for any port");
         var options = new ProxyOptions
         {
             Seeds = seeds,
@@ -53,6 +62,7 @@ internal sealed record ProxyOptions
                 AllowedHosts.Read(settings, [.. seeds.Nodes.Select(node => node.Address), .. seeds.JoinUrls]),
             RedisPort = settings.GetInteger(
                 "REDIS_PORT", 0, ushort.MaxValue, DefaultRedisPort, "the port for Redis clients, or 0 for any port"),
+            ReaderPort = hasReaderPort ? readerPort : null,
             LeaderTimeout = TimeSpan.FromMilliseconds(settings.GetInteger(
                 "LEADER_TIMEOUT_MS",
                 min: 1,
@@ -63,6 +73,11 @@ internal sealed record ProxyOptions
             PeerToken = ServerSettings.CreatePeerToken(secret, settings.GetString("REDIS_PASSWORD")),
             Certificates = Certificates.FromEnvironment(settings, TimeProvider.System),
         };
+        if (options.ReaderPort > 0 && options.ReaderPort == options.RedisPort)
+        {
+            settings.AddError("READER_PORT", "another port than REDIS_PORT");
+        }
+
         settings.ValidateUrls();
         settings.ThrowIfInvalid();
         return options;

@@ -181,7 +181,7 @@ internal sealed class HttpRelay(
     private static bool IsUpload(HttpRequestMessage message) =>
         message.Content?.Headers.ContentLength > MaxSmallBodyBytes;
 
-    private static TimeSpan GetStallTimeout(HttpRequestMessage message, Leader leader) =>
+    private static TimeSpan GetStallTimeout(HttpRequestMessage message, Upstream leader) =>
         leader.Claim.WriteTimeout + StallMargin + (IsUpload(message) ? UploadSilenceTimeout : TimeSpan.Zero);
 
     // HttpClient also throws a bare SocketException, if a connection is reset just after it was accepted.
@@ -231,7 +231,8 @@ internal sealed class HttpRelay(
         "The leader was lost repeatedly with this request in flight, so it is not sent again. Nothing was written.");
 
     // The span of the wait includes the attempt that has failed, if there was one.
-    private async ValueTask<Leader?> WaitForLeaderAsync(TimeSpan timeout, long? attemptedAt, CancellationToken aborted)
+    private async ValueTask<Upstream?> WaitForLeaderAsync(
+        TimeSpan timeout, long? attemptedAt, CancellationToken aborted)
     {
         var startedAt = attemptedAt ?? (tracker.Current is null ? time.GetTimestamp() : null);
         var leader = await tracker.WaitForLeaderAsync(timeout, aborted);
@@ -258,7 +259,7 @@ internal sealed class HttpRelay(
 
     // Each leader gets new connections. The idle ones to a machine that has vanished never close, and would swallow
     // requests when its node comes back under the same name and leads again. Requests in flight survive the disposal.
-    private ConnectionPool GetPool(Leader leader)
+    private ConnectionPool GetPool(Upstream leader)
     {
         if (_pool is { } pool && pool.Leader == leader)
         {
@@ -327,7 +328,7 @@ internal sealed class HttpRelay(
         throw new ApiException(NoLeader());
     }
 
-    private async Task<HttpResponseMessage?> TrySendLoginAsync(HttpContext context, Leader leader)
+    private async Task<HttpResponseMessage?> TrySendLoginAsync(HttpContext context, Upstream leader)
     {
         var url = new Uri(leader.Claim.Address, ApiHeaders.LoginPath);
         using var message = new HttpRequestMessage(HttpMethod.Get, url);
@@ -361,7 +362,7 @@ internal sealed class HttpRelay(
     }
 
     private async Task<Attempt> TryRelayAsync(
-        HttpContext context, RelayedRequest request, Leader leader, RelayAttempt? relayed, bool hasDeadline)
+        HttpContext context, RelayedRequest request, Upstream leader, RelayAttempt? relayed, bool hasDeadline)
     {
         using var message = request.CreateMessage(leader.Claim.Address, relayed);
         using var abandon = new LinkedTimeout(time, context.RequestAborted);
@@ -410,7 +411,7 @@ internal sealed class HttpRelay(
         }
     }
 
-    private async Task CopyBodyAsync(HttpContent content, HttpContext context, Leader leader, bool isWrite)
+    private async Task CopyBodyAsync(HttpContent content, HttpContext context, Upstream leader, bool isWrite)
     {
         // An event stream has no end of its own. It ends with its leader or this proxy, and the client resumes it with
         // Last-Event-ID. A download continues for as long as its node keeps sending.
@@ -458,7 +459,7 @@ internal sealed class HttpRelay(
         }
     }
 
-    private sealed record ConnectionPool(Leader Leader, HttpMessageInvoker Client, HttpMessageInvoker UploadClient)
+    private sealed record ConnectionPool(Upstream Leader, HttpMessageInvoker Client, HttpMessageInvoker UploadClient)
         : IDisposable
     {
         public void Dispose()

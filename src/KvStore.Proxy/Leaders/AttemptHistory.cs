@@ -21,7 +21,7 @@ internal sealed class AttemptHistory
     private long? _sessionId;
     private long _number;
     private long _inDoubtTerm;
-    private long _lastLostTerm;
+    private (string NodeId, long Term)? _lastLost;
     private int _lostLeaderCount;
     private int _lostConnectionCount;
     private (long Term, long Timestamp)? _firstRefusal;
@@ -35,15 +35,15 @@ internal sealed class AttemptHistory
 
     /// <summary>Starts an attempt.</summary>
     /// <param name="afterIndex">See <see cref="RelayAttempt.AfterIndex"/>.</param>
-    public RelayAttempt StartAttempt(Leader leader, long afterIndex) =>
+    public RelayAttempt StartAttempt(Upstream leader, long afterIndex) =>
         new(_sessionId ??= CreateSessionId(), ++_number, leader.Term, _inDoubtTerm, afterIndex);
 
     /// <summary>Notes that a leader may have logged an unanswered request.</summary>
-    public void OnInDoubt(Leader leader) => _inDoubtTerm = Math.Max(_inDoubtTerm, leader.Term);
+    public void OnInDoubt(Upstream leader) => _inDoubtTerm = Math.Max(_inDoubtTerm, leader.Term);
 
     /// <summary>Notes that a session has left a leader.</summary>
     /// <param name="isRefused">Whether that leader has handed a request back without executing it.</param>
-    public void OnLeft(Leader leader, bool isRefused, TimeProvider time)
+    public void OnLeft(Upstream leader, bool isRefused, TimeProvider time)
     {
         if (!isRefused || _firstRefusal?.Term != leader.Term)
         {
@@ -56,10 +56,10 @@ internal sealed class AttemptHistory
 
     /// <summary>Counts a connection that has ended without a word, and its leader unless that is counted.</summary>
     /// <returns>False if the requests must not be sent again.</returns>
-    public bool TryRecordLoss(Leader leader)
+    public bool TryRecordLoss(Upstream leader)
     {
-        _lostLeaderCount += leader.Term == _lastLostTerm ? 0 : 1;
-        _lastLostTerm = leader.Term;
+        _lostLeaderCount += (leader.NodeId, leader.Term) == _lastLost ? 0 : 1;
+        _lastLost = (leader.NodeId, leader.Term);
         _lostConnectionCount++;
         return _lostLeaderCount < MaxLostLeaders && _lostConnectionCount < MaxLostConnections;
     }
@@ -69,7 +69,7 @@ internal sealed class AttemptHistory
     {
         _lostLeaderCount = 0;
         _lostConnectionCount = 0;
-        _lastLostTerm = 0;
+        _lastLost = null;
         _firstRefusal = null;
     }
 

@@ -16,7 +16,7 @@ namespace KvStore.Proxy;
 /// </remarks>
 internal sealed class LeaderTracker(
     ProxyOptions options, ServiceEndpointResolver resolver, TimeProvider time, ILogger<LeaderTracker> logger)
-    : BackgroundService
+    : BackgroundService, IRoute
 {
     // These pace the polls of a node that does not hold them, because it is down, stopping or of an earlier release.
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
@@ -34,24 +34,29 @@ internal sealed class LeaderTracker(
     private readonly PlainTextGuard _guard = new(options.Seeds.Addresses);
     private readonly Lock _gate = new();
     private readonly ClusterDiscovery _discovery = new(options.Seeds);
-    private readonly Channel<LeaderClaim> _newFollowers = Channel.CreateBounded<LeaderClaim>(capacity: 32);
+    private readonly Channel<NodeClaim> _newFollowers = Channel.CreateBounded<NodeClaim>(capacity: 32);
     private readonly HashSet<Uri> _started = []; // Have led or followed since their last failed poll.
 
     // By polled address, from the latest response there.
-    private readonly Dictionary<Uri, (LeaderClaim Claim, NodeInfo Info, long At)> _answers = [];
+    private readonly Dictionary<Uri, (NodeClaim Claim, NodeInfo Info, long At)> _answers = [];
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private CancellationTokenSource _retirement = new();
-    private Leader? _latest; // Outlives Current, so that a leader that is confirmed again keeps its token.
+    private Upstream? _latest; // Outlives Current, so that a leader that is confirmed again keeps its token.
     private Uri? _latestPolledAt; // The address of _latest, before service discovery.
-    private Leader? _failed; // Passed over until _retry fires.
+    private Upstream? _failed; // Passed over until _retry fires.
     private ITimer? _retry;
-    private volatile Leader? _current;
+    private volatile Upstream? _current;
+    private NodeInfo? _leaderInfo; // The latest response of a leader, which outlives that leader.
+    private IReadOnlyList<string> _readableFollowers = [];
+
+    /// <summary>Places the clients of the reader endpoint on the nodes that the polls find fit for them.</summary>
+    public ReaderBalancer Readers { get; } = new(time);
 
     /// <summary>The leader, or null while none is known.</summary>
-    public Leader? Current => _current;
+    public Upstream? Current => _current;
 
     /// <summary>The followers with a Redis listener, each once after it has become reachable.</summary>
-    public ChannelReader<LeaderClaim> NewFollowers => _newFollowers.Reader;
+    public ChannelReader<NodeClaim> NewFollowers => _newFollowers.Reader;
 
     private NodeClient Nodes => field ??= new(_http) { StatusTimeout = PollTimeout, SuppressesTracing = true };
 
@@ -70,7 +75,7 @@ internal sealed class LeaderTracker(
 
     /// <summary>Returns the leader, waiting for one if necessary.</summary>
     /// <returns>Null if no leader became known within <paramref name="timeout"/>.</returns>
-    public async ValueTask<Leader?> WaitForLeaderAsync(TimeSpan timeout, CancellationToken cancellationToken)
+    public async ValueTask<Upstream?> WaitForLeaderAsync(TimeSpan timeout, CancellationToken cancellationToken)
     {
         var startedAt = time.GetTimestamp();
         while (true)
@@ -93,7 +98,7 @@ internal sealed class LeaderTracker(
     /// Reports that a leader refused a request or could not be reached. <see cref="Current"/> is then null briefly,
     /// unless another node claims to lead. That paces the caller's retries, and gives the news time to arrive.
     /// </summary>
-    public void ReportFailure(Leader leader)
+    public void ReportFailure(Upstream leader)
     {
         lock (_gate)
         {
@@ -106,6 +111,9 @@ internal sealed class LeaderTracker(
             }
         }
     }
+
+    ValueTask<Upstream?> IRoute.WaitAsync(TimeSpan timeout, CancellationToken cancellationToken) =>
+        WaitForLeaderAsync(timeout, cancellationToken);
 
     public override void Dispose()
     {
@@ -186,7 +194,7 @@ internal sealed class LeaderTracker(
 
             var redis = info.RedisListener is { } listener ? new DnsEndPoint(resolved.IdnHost, listener.Port) : null;
             var usesTls = info.RedisListener is { UsesTls: true };
-            var claim = new LeaderClaim(info.Id, info.Term, resolved, redis, usesTls, writeTimeout);
+            var claim = new NodeClaim(info.Id, info.Term, resolved, redis, usesTls, writeTimeout);
             Record(address, (claim, info));
             return (isJoinUrl ? null : info.Version, null);
         }
@@ -206,7 +214,7 @@ internal sealed class LeaderTracker(
         }
     }
 
-    private void Record(Uri address, (LeaderClaim Claim, NodeInfo Info)? answer)
+    private void Record(Uri address, (NodeClaim Claim, NodeInfo Info)? answer)
     {
         lock (_gate)
         {
@@ -245,22 +253,43 @@ internal sealed class LeaderTracker(
         var (claim, info, _) = address is null ? default : _answers.GetValueOrDefault(address);
         var leader = claim is null || IsSuperseded(claim) ? null : Confirm(address!, claim, info);
         SetCurrent(leader == _failed ? null : leader);
+        ChooseReaders();
+    }
+
+    // The previous list holds until a new leader has its own, so that a failover moves no reader needlessly.
+    private void ChooseReaders()
+    {
+        _readableFollowers = _leaderInfo?.ReadableFollowers ?? _readableFollowers;
+        List<NodeClaim> nodes = [];
+        foreach (var member in _leaderInfo is { SupportsReaders: true } ? _leaderInfo.Members : [])
+        {
+            if ((member.Id == _leaderInfo!.Id || _readableFollowers.Contains(member.Id))
+                && _discovery.FindAddress(member) is { } address
+                && _answers.TryGetValue(address, out var answer)
+                && answer.Info is { SupportsReaders: true, RedisListener: not null } info
+                && (info.Id, info.ClusterId) == (member.Id, _leaderInfo.ClusterId))
+            {
+                nodes.Add(answer.Claim with { Term = 0 }); // A reader's session outlasts terms.
+            }
+        }
+
+        Readers.Update(nodes, nodes.Find(node => node.NodeId == _leaderInfo!.Id));
     }
 
     // A leader that hands over, or has learned of its successor, still finishes its requests.
-    private bool HasVanished(Leader leader, NodeInfo successor) =>
+    private bool HasVanished(Upstream leader, NodeInfo successor) =>
         !_answers.TryGetValue(_latestPolledAt!, out var last)
         || time.GetElapsedTime(last.At) > VanishedAfter + (last.Info.Version is null ? default : NodeInfo.MaxHoldTime)
         || (successor.IsUnplannedLeader && successor.Term > leader.Term && last.Info.Term == leader.Term);
 
     // A partitioned leader keeps claiming its term, even while its successor is briefly unreachable. Terms start over
     // only in a cluster that was wiped, whose previous leader then reports a lower term itself, or retires.
-    private bool IsSuperseded(LeaderClaim claim) =>
+    private bool IsSuperseded(NodeClaim claim) =>
         _latest is { Retired.IsCancellationRequested: false } latest
         && claim.Term < latest.Term
         && claim.NodeId != latest.NodeId;
 
-    private Leader Confirm(Uri polledAt, LeaderClaim claim, NodeInfo info)
+    private Upstream Confirm(Uri polledAt, NodeClaim claim, NodeInfo info)
     {
         if (_latest is null || _latest.Retired.IsCancellationRequested || _latest.Claim != claim)
         {
@@ -269,17 +298,18 @@ internal sealed class LeaderTracker(
             // The callbacks run on the thread pool, outside the lock.
             _retirement.CancelAfter(TimeSpan.Zero);
             _retirement = new CancellationTokenSource(Timeout.InfiniteTimeSpan, time);
-            _latest = new Leader(claim, _retirement.Token);
+            _latest = new Upstream(claim, _retirement.Token);
             logger.LeaderFound(claim.NodeId, claim.Term);
         }
 
         _latest.CommitIndex = info.CommitIndex;
         _latestPolledAt = polledAt;
+        _leaderInfo = info;
         _retirement.CancelAfter(options.LeaderTimeout + PollTimeout);
         return _latest;
     }
 
-    private void SetCurrent(Leader? leader)
+    private void SetCurrent(Upstream? leader)
     {
         if (_current != leader)
         {

@@ -8,7 +8,12 @@ namespace KvStore.Proxy;
 /// Relays one Redis client to the leader, and moves it to each later leader for as long as that is safe. It copies the
 /// bytes in both directions; a <see cref="SessionAttacher"/> finds each leader and restores the session there.
 /// </summary>
-internal sealed class ClientSession(ConnectionContext client, long id, RedisEndpoint endpoint) : IAsyncDisposable
+/// <param name="isReader">
+/// Whether the client uses the reader endpoint. It then goes where the <see cref="ReaderBalancer"/> puts it, and its
+/// unanswered requests are simply repeated after a move.
+/// </param>
+internal sealed class ClientSession(ConnectionContext client, long id, RedisEndpoint endpoint, bool isReader)
+    : IAsyncDisposable
 {
     private const string NotRepeatedError =
         "UNKNOWN The leader was lost repeatedly with this request in flight, so it is not sent again. "
@@ -19,19 +24,27 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     // How long a retired leader may stay silent. One that is reachable finishes its commands and says so sooner.
     private static readonly TimeSpan RetirementTimeout = TimeSpan.FromSeconds(1);
 
+    // How long a reader's new requests wait for the earlier replies, so that it can move. The last request that was
+    // sent can be incomplete, or blocked. The session then stays for a while.
+    private static readonly TimeSpan DrainTimeout = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan DrainInterval = TimeSpan.FromSeconds(1);
+
+    private readonly ReaderBalancer.Placement? _reader = isReader ? endpoint.Tracker.Readers.Add(id) : null;
     private readonly ClientInput _input = new(client.Transport.Input);
     private readonly PipeWriter _output = client.Transport.Output;
     private readonly SessionState _state = new(client.GetAccount());
     private readonly AdmissionTicket _ticket = client.GetTicket();
 
-    private TaskCompletionSource? _loginWait; // Completes at the login, or when the session leaves its leader.
+    private TaskCompletionSource? _loginWait; // Completes at the login, or when the session leaves its node.
+    private volatile TaskCompletionSource? _drained;
+    private long _lastDrainAt;
     private long _unauthenticatedBytes;
     private bool _hasBeenRelayed;
     private bool _isKnownSubscriber; // To the endpoint's SubscriberGate.
     private volatile TunnelStream? _relayedStream;
     private volatile bool _isAborted;
-    private volatile bool _hasAbandonedLeader;
-    private volatile bool _isLeaderSilent;
+    private volatile bool _hasAbandonedNode;
+    private volatile bool _isNodeSilent;
     private volatile bool _isWaitingForClient;
 
     /// <summary>Relays the client until it disconnects or cannot be moved to the next leader.</summary>
@@ -54,14 +67,14 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             }
         }
 
-        _ticket.SuspendDeadline(); // Only a leader can tell whether the client needs a password.
-        while (await new SessionAttacher(client, id, _input, _state, endpoint).AttachAsync() is { } connection)
+        _ticket.SuspendDeadline(); // Only a node can tell whether the client needs a password.
+        while (await new SessionAttacher(client, id, _input, _state, endpoint, _reader).AttachAsync() is { } connection)
         {
             RelayFrame? finalFrame;
             await using (connection)
             {
-                UpdateSubscriberGate(connection.Leader);
-                if (!await WaitForSubscribersAsync(connection))
+                UpdateSubscriberGate(connection.Node);
+                if (!isReader && !await WaitForSubscribersAsync(connection))
                 {
                     // The client may have sent its requests again on another connection, so they must not run late.
                     if (client.ConnectionClosed.IsCancellationRequested)
@@ -69,7 +82,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                         return;
                     }
 
-                    UpdateSubscriberGate(leader: null);
+                    UpdateSubscriberGate(node: null);
                     continue; // No request has been sent.
                 }
 
@@ -88,8 +101,10 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 }
 
                 _hasBeenRelayed = true;
+                _reader?.SetAttached(connection.Node);
                 finalFrame = await RelayAsync(connection);
-                UpdateSubscriberGate(leader: null);
+                _reader?.SetAttached(null);
+                UpdateSubscriberGate(node: null);
             }
 
             if (!TryLeave(connection, finalFrame))
@@ -111,13 +126,14 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     /// <summary>Waits until the client has read its replies or a minute has passed.</summary>
     public async ValueTask DisposeAsync()
     {
+        _reader?.Dispose();
         endpoint.Subscribers.Remove(client);
         _state.Dispose();
         await client.CloseAsync(lingers: _ticket.IsAdmitted);
     }
 
     // Returns whether the session continues on another connection.
-    private bool TryLeave(LeaderConnection connection, RelayFrame? finalFrame)
+    private bool TryLeave(NodeConnection connection, RelayFrame? finalFrame)
     {
         if (finalFrame is RelayFrame.ReplyNotLogged)
         {
@@ -134,13 +150,22 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         }
 
         // The node or this proxy has dropped this one client, for example because it does not read or log in.
-        if (finalFrame is null && !connection.Stream.Tunnel.IsClosed && !_hasAbandonedLeader)
+        if (finalFrame is null && !connection.Stream.Tunnel.IsClosed && !_hasAbandonedNode)
         {
             return false;
         }
 
-        var leader = connection.Leader;
-        endpoint.Tracker.ReportFailure(leader);
+        var node = connection.Node;
+        var hasFailed = finalFrame is null && !(isReader && _hasAbandonedNode);
+        if (!isReader)
+        {
+            endpoint.Tracker.ReportFailure(node);
+        }
+        else if (hasFailed)
+        {
+            endpoint.Tracker.Readers.SetSuspended(node, isSuspended: true);
+        }
+
         if (_state.MoveObstacle is { } obstacle)
         {
             endpoint.Metrics.Redis.RecordUnknownOutcome(obstacle);
@@ -148,14 +173,14 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         }
 
         var isRefused = finalFrame is RelayFrame.Detached && _state.Requests.AwaitsReply;
-        _state.Attempts.OnLeft(leader, isRefused, endpoint.Time);
+        _state.Attempts.OnLeft(node, isRefused, endpoint.Time);
 
         // Without a final frame, the node may have executed any of the unanswered requests.
-        var isLost = finalFrame is null;
-        var isInDoubt = finalFrame is not RelayFrame.Detached && _state.OnLeftInDoubt(leader, mayHavePublished: isLost);
-        if (isInDoubt && isLost && !_state.Attempts.TryRecordLoss(leader))
+        var isInDoubt = finalFrame is not RelayFrame.Detached
+            && _state.OnLeftInDoubt(isReader ? null : node, mayHavePublished: finalFrame is null);
+        if (isInDoubt && hasFailed && !_state.Attempts.TryRecordLoss(node))
         {
-            endpoint.Logger.RequestNotRepeated("Redis", $"{client.RemoteEndPoint}", leader.NodeId);
+            endpoint.Logger.RequestNotRepeated("Redis", $"{client.RemoteEndPoint}", node.NodeId);
             endpoint.Metrics.Redis.RecordUnknownOutcome(UnknownOutcomeReason.RepeatedLoss);
             var rejected = _state.HasPartialReply ? default : _state.Requests.Unanswered;
             endpoint.Commands.Reject(rejected, NotRepeatedError, _output);
@@ -166,11 +191,11 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         return true;
     }
 
-    private void UpdateSubscriberGate(Leader? leader)
+    private void UpdateSubscriberGate(Upstream? node)
     {
-        if (_state.HasSubscriptions)
+        if (_state.HasSubscriptions && !isReader)
         {
-            endpoint.Subscribers.Set(client, leader);
+            endpoint.Subscribers.Set(client, node);
         }
         else if (_isKnownSubscriber)
         {
@@ -180,15 +205,15 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         _isKnownSubscriber = _state.HasSubscriptions;
     }
 
-    private async Task<bool> WaitForSubscribersAsync(LeaderConnection connection)
+    private async Task<bool> WaitForSubscribersAsync(NodeConnection connection)
     {
         using var waiting = CancellationTokenSource.CreateLinkedTokenSource(
             connection.Stream.ConnectionClosed, client.ConnectionClosed);
-        return await endpoint.Subscribers.WaitAsync(connection.Leader, waiting.Token);
+        return await endpoint.Subscribers.WaitAsync(connection.Node, waiting.Token);
     }
 
     // Returns the node's final frame, or null if the connection failed.
-    private async Task<RelayFrame?> RelayAsync(LeaderConnection connection)
+    private async Task<RelayFrame?> RelayAsync(NodeConnection connection)
     {
         using var finished = new CancellationTokenSource();
         await using var stopping = endpoint.Stopping.Register(_input.Reader.CancelPendingRead);
@@ -201,11 +226,11 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         await using var dropping = _ticket.Dropped.Register(connection.Stream.Abort);
         _loginWait = _ticket.IsAdmitted ? null : new(TaskCreationOptions.RunContinuationsAsynchronously);
         _unauthenticatedBytes = _state.Requests.EndPosition - _state.Requests.AnsweredPosition; // As the node counts.
-        _hasAbandonedLeader = false;
-        _state.Requests.TakeAnsweredBytes(); // The handshake has told the leader of these.
+        _hasAbandonedNode = false;
+        _state.Requests.TakeAnsweredBytes(); // The handshake has told the node of these.
         _input.Resume();
         var sending = SendRequestsAsync(connection);
-        var watching = LeaveRetiredLeaderAsync(connection, finished.Token);
+        var watching = LeaveRetiredNodeAsync(connection, finished.Token);
         try
         {
             return await ReceiveRepliesAsync(connection);
@@ -220,7 +245,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         }
     }
 
-    private async Task SendRequestsAsync(LeaderConnection connection)
+    private async Task SendRequestsAsync(NodeConnection connection)
     {
         var isReadingClient = false;
         try
@@ -248,9 +273,17 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 isReadingClient = true;
                 var received = await _input.Reader.ReadAsync();
                 isReadingClient = false;
-                if (_input.IsStopped || connection.Leader.Retired.IsCancellationRequested)
+                if (_reader?.Current is { } assigned && assigned != connection.Node && await TryDrainAsync())
                 {
-                    _input.Reader.AdvanceTo(received.Buffer.Start); // These requests wait for the next leader.
+                    _input.Reader.AdvanceTo(received.Buffer.Start);
+                    _hasAbandonedNode = true;
+                    connection.Stream.Abort();
+                    return;
+                }
+
+                if (_input.IsStopped || connection.Node.Retired.IsCancellationRequested)
+                {
+                    _input.Reader.AdvanceTo(received.Buffer.Start); // These requests wait for the next node.
                     return;
                 }
 
@@ -261,7 +294,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
 
                 foreach (var segment in received.Buffer)
                 {
-                    _state.Requests.Append(segment.Span, connection.Leader.CommitIndex);
+                    _state.Requests.Append(segment.Span, connection.Node.CommitIndex);
                     connection.Stream.Output.Write(segment.Span);
                 }
 
@@ -282,7 +315,27 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         }
     }
 
-    private async Task<RelayFrame?> ReceiveRepliesAsync(LeaderConnection connection)
+    // Returns whether the reader has all its replies, and can move without noticing.
+    private async ValueTask<bool> TryDrainAsync()
+    {
+        if (_state.IsBoundToNode || endpoint.Stopping.IsCancellationRequested)
+        {
+            return false;
+        }
+
+        var drained = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        Interlocked.Exchange(ref _drained, drained);
+        if (_state.Requests.AwaitsReply && endpoint.Time.GetElapsedTime(_lastDrainAt) > DrainInterval)
+        {
+            await drained.Task.WaitAsync(DrainTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            _lastDrainAt = endpoint.Time.GetTimestamp();
+        }
+
+        _drained = null;
+        return _state is { Requests.AwaitsReply: false, IsBoundToNode: false, MoveObstacle: null };
+    }
+
+    private async Task<RelayFrame?> ReceiveRepliesAsync(NodeConnection connection)
     {
         while (true)
         {
@@ -296,11 +349,16 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 return null;
             }
 
-            _isLeaderSilent = false;
+            _isNodeSilent = false;
             var unread = received.Buffer;
             var finalFrame = _state.ReadFrames(ref unread, _output);
             connection.Stream.Input.AdvanceTo(unread.Start, unread.End);
             Acknowledge(connection);
+            if (!_state.Requests.AwaitsReply)
+            {
+                _drained?.TrySetResult();
+            }
+
             if (!_ticket.IsAdmitted && _state.Login is { } login)
             {
                 OnLogin(isOperator: login == RelayFrame.AuthenticatedOperator);
@@ -308,7 +366,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
 
             if (_isKnownSubscriber != _state.HasSubscriptions)
             {
-                UpdateSubscriberGate(connection.Leader);
+                UpdateSubscriberGate(connection.Node);
             }
 
             var sending = _output.FlushAsync();
@@ -328,7 +386,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     }
 
     // A write may be waiting for this. With nothing in flight, it can go with the next request and cost no packet.
-    private void Acknowledge(LeaderConnection connection)
+    private void Acknowledge(NodeConnection connection)
     {
         if (_state.Requests.AwaitsReply && _state.Requests.TakeAnsweredBytes() is > 0 and var bytes)
         {
@@ -348,7 +406,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         _loginWait?.TrySetResult();
     }
 
-    private async Task<FlushResult> WaitForClientAsync(ValueTask<FlushResult> sending, LeaderConnection connection)
+    private async Task<FlushResult> WaitForClientAsync(ValueTask<FlushResult> sending, NodeConnection connection)
     {
         _isWaitingForClient = true;
         var result = sending.AsTask();
@@ -358,12 +416,12 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             await waiting.WaitAsync(StuckClientTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
             // The client may want to finish its pipeline before it reads, and a leader that has left takes no more.
-            var hasLeft = connection.Leader.Retired.IsCancellationRequested || connection.Stream.IsClosed;
+            var hasLeft = connection.Node.Retired.IsCancellationRequested || connection.Stream.IsClosed;
             client.ReadAhead(isEnabled: hasLeft && !waiting.IsCompleted);
         }
 
         client.ReadAhead(isEnabled: false);
-        _isLeaderSilent = false;
+        _isNodeSilent = false;
         _isWaitingForClient = false;
         return await result;
     }
@@ -371,21 +429,21 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     // A leader that is partitioned from the proxy, or whose machine has failed, never closes the connection. Nor does
     // one that still leads, and was retired only because it could not be polled: it may keep sending a subscriber its
     // messages. Such a subscriber leaves one timeout after the silent sessions, which may be publishing until then.
-    private async Task LeaveRetiredLeaderAsync(LeaderConnection connection, CancellationToken finished)
+    private async Task LeaveRetiredNodeAsync(NodeConnection connection, CancellationToken finished)
     {
         const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing;
-        using var retired = CancellationTokenSource.CreateLinkedTokenSource(connection.Leader.Retired, finished);
+        using var retired = CancellationTokenSource.CreateLinkedTokenSource(connection.Node.Retired, finished);
         await Task.Delay(Timeout.InfiniteTimeSpan, retired.Token).ConfigureAwait(Quietly);
-        var timeout = connection.Leader.HasVanished ? TimeSpan.Zero : RetirementTimeout;
+        var timeout = connection.Node.HasVanished ? TimeSpan.Zero : RetirementTimeout;
         for (var isOverdue = false; !finished.IsCancellationRequested; isOverdue = true)
         {
-            _isLeaderSilent = true;
+            _isNodeSilent = true;
             await Task.Delay(timeout, finished).ConfigureAwait(Quietly);
             timeout = RetirementTimeout;
             var hasNothingToAwait = _state.HasSubscriptions || !_state.Requests.AwaitsReply;
-            if (!_isWaitingForClient && (_isLeaderSilent || (isOverdue && hasNothingToAwait)))
+            if (!_isWaitingForClient && (_isNodeSilent || (isOverdue && hasNothingToAwait)))
             {
-                _hasAbandonedLeader = true;
+                _hasAbandonedNode = true;
                 connection.Stream.Abort();
             }
         }

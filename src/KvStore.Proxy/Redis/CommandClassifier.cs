@@ -1,4 +1,5 @@
 using KvStore.Resp;
+using KvStore.Transport;
 
 namespace KvStore.Proxy;
 
@@ -26,6 +27,14 @@ public sealed record CommandClassifier(Func<Arguments, bool> IsBlocking)
     /// <summary>Returns whether some requests contain <c>CLIENT TRACKING</c>.</summary>
     internal static bool EnablesTracking(ReadOnlyMemory<byte> requests) =>
         Parse(requests).Any(request => request.Count > 1 && request.Is(0, "CLIENT"u8) && request.Is(1, "TRACKING"u8));
+
+    /// <summary>Returns the clients to which some requests redirect their invalidations.</summary>
+    internal static IEnumerable<long> FindRedirectIds(ReadOnlyMemory<byte> requests) =>
+        Parse(requests).Select(RelayReader.FindRedirectId).OfType<long>();
+
+    /// <summary>Returns whether the commands that restore a session's settings include a <c>WATCH</c>.</summary>
+    internal static bool RestoresWatch(ReadOnlyMemory<byte> settings) =>
+        Parse(settings).Any(RelayHandshake.IsHandshake);
 
     // Returns the complete requests, each of which is valid until the next one is read.
     private static IEnumerable<Arguments> Parse(ReadOnlyMemory<byte> bytes)

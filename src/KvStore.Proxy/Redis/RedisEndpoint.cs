@@ -1,9 +1,11 @@
+using System.Diagnostics.Metrics;
+using System.Net;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Proxy;
 
-/// <summary>Accepts the Redis clients of the primary endpoint, and holds what their sessions share.</summary>
+/// <summary>Accepts the Redis clients of both endpoints, and holds what their sessions share.</summary>
 internal sealed class RedisEndpoint(
     ProxyOptions options,
     LeaderTracker tracker,
@@ -23,6 +25,7 @@ internal sealed class RedisEndpoint(
     // Covers a failover with the default timeouts, and ends before Compose and Kubernetes kill the process.
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan ProbeInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>Whether the leader has asked the latest session to log in.</summary>
     public volatile bool RequiresLogin;
@@ -30,8 +33,8 @@ internal sealed class RedisEndpoint(
     // Each open session, with the task that serves it.
     private readonly ConcurrentDictionary<ClientSession, Task> _sessions = [];
     private readonly Lock _gate = new();
-    private (Leader? Leader, string Cause) _lastFailure;
-    private volatile Leader? _unreachable; // Since a session failed to reach it, no probe has succeeded.
+    private (Upstream? Node, string Cause) _lastFailure;
+    private volatile Upstream? _unreachable; // Since a session failed to reach it, no probe has succeeded.
     private Task _runTask = Task.CompletedTask;
 
     // The random upper half separates these IDs from those of other proxies and of the nodes' direct clients.
@@ -56,8 +59,11 @@ internal sealed class RedisEndpoint(
     public SubscriberGate Subscribers { get; } = new(time);
 
     /// <remarks>The nodes' certificates are validated against the system's CAs, unless others are configured.</remarks>
-    public LeaderTunnels Tunnels { get; } =
+    public NodeTunnels Tunnels { get; } =
         new(options.Certificates ?? new(null, null, null, time), options.PeerToken, time, logger);
+
+    /// <summary>The port on which the primary endpoint listens.</summary>
+    public int PrimaryPort { get; private set; }
 
     public CancellationToken Stopping => lifetime.ApplicationStopping;
 
@@ -66,11 +72,35 @@ internal sealed class RedisEndpoint(
     {
         metrics.Meter.CreateObservableGauge<long>(
             "kvstore.proxy.redis.clients", () => _sessions.Count, "{client}", "Redis clients that are connected.");
-        var listener =
-            await listeners.BindRedisAsync(options.RedisPort, MaxUnsentBytes, options.Certificates, cancellationToken);
+        metrics.Meter.CreateObservableGauge(
+            "kvstore.proxy.reader.clients",
+            () => tracker.Readers.CountClients().Select(node =>
+                new Measurement<long>(node.Count, new KeyValuePair<string, object?>("kvstore.node", node.NodeId))),
+            "{client}",
+            "Clients of the reader endpoint, by the kvstore.node to which they are assigned.");
+        var listener = await BindAsync("REDIS_PORT", options.RedisPort);
+        MultiAddressListener? readers = null;
+        try
+        {
+            if (options.ReaderPort is { } port)
+            {
+                readers = await BindAsync("READER_PORT", port);
+                logger.ListeningForReaders($"{readers.EndPoint}");
+            }
+        }
+        catch (IOException)
+        {
+            await listener.DisposeAsync();
+            throw;
+        }
+
+        PrimaryPort = ((IPEndPoint)listener.EndPoint).Port;
         logger.ListeningForRedis($"{listener.EndPoint}");
         logger.ClientLimit(admission.MaxClients, ClientLimits.MaxOpenFiles);
-        _runTask = RunAsync(listener);
+        _runTask = RunAsync(listener, readers);
+
+        Task<MultiAddressListener> BindAsync(string setting, int port) =>
+            listeners.BindRedisAsync(setting, port, MaxUnsentBytes, options.Certificates, cancellationToken);
     }
 
     /// <summary>Waits until the requests in flight have their replies and every connection has closed.</summary>
@@ -78,24 +108,32 @@ internal sealed class RedisEndpoint(
 
     public void Dispose() => AttachQueue.Dispose();
 
-    /// <summary>Reports that a leader's Redis listener could not be reached. A repeated cause is logged once.</summary>
-    public void ReportFailure(Leader leader, Exception failure)
+    /// <summary>Reports that a node's Redis listener could not be reached. A repeated cause is logged once.</summary>
+    public void ReportFailure(Upstream node, Exception failure, bool isReader)
     {
-        tracker.ReportFailure(leader);
-        _unreachable = failure is TunnelRefusedException ? null : leader;
+        if (isReader)
+        {
+            tracker.Readers.SetSuspended(node, isSuspended: true);
+        }
+        else
+        {
+            tracker.ReportFailure(node);
+            _unreachable = failure is TunnelRefusedException ? null : node;
+        }
+
         lock (_gate)
         {
             var cause = failure is OperationCanceledException ? "The connection timed out." : failure.Message;
-            if ((leader, cause) != _lastFailure && !leader.Retired.IsCancellationRequested)
+            if ((node, cause) != _lastFailure && !node.Retired.IsCancellationRequested)
             {
-                _lastFailure = (leader, cause);
-                logger.RedisListenerUnreachable(leader.NodeId, cause);
+                _lastFailure = (node, cause);
+                logger.RedisListenerUnreachable(node.NodeId, cause);
             }
         }
     }
 
     /// <summary>Returns false if a session has failed to reach a leader's Redis port, and a probe does too.</summary>
-    public async Task<bool> CanReachAsync(Leader leader, TimeSpan timeout)
+    public async Task<bool> CanReachAsync(Upstream leader, TimeSpan timeout)
     {
         if (_unreachable != leader)
         {
@@ -110,15 +148,15 @@ internal sealed class RedisEndpoint(
         return hasAnswered;
     }
 
-    private async Task RunAsync(MultiAddressListener listener)
+    private async Task RunAsync(MultiAddressListener listener, MultiAddressListener? readers)
     {
         await using (listener)
+        await using (readers)
         {
             const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing;
             var warmingUp = new FollowerWarmUp(tracker, Tunnels, time).RunAsync(Stopping);
-            await listener.AcceptAsync(OnAccepted, logger, Stopping).ConfigureAwait(Quietly);
-            await listener.UnbindAsync();
-            await warmingUp.ConfigureAwait(Quietly);
+            Task[] serving = readers is null ? [] : [AcceptAsync(readers, isReader: true), ResumeNodesAsync()];
+            await Task.WhenAll([AcceptAsync(listener, isReader: false), warmingUp, .. serving]).ConfigureAwait(Quietly);
             await Task.WhenAll(_sessions.Values).WaitAsync(DrainTimeout, time).ConfigureAwait(Quietly);
             foreach (var session in _sessions.Keys)
             {
@@ -130,12 +168,34 @@ internal sealed class RedisEndpoint(
         }
     }
 
-    private void OnAccepted(ConnectionContext client)
+    private async Task AcceptAsync(MultiAddressListener listener, bool isReader)
+    {
+        await listener.AcceptAsync(client => OnAccepted(client, isReader), logger, Stopping)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await listener.UnbindAsync();
+    }
+
+    // A probe finds out whether a node is reachable again, so that no client has to.
+    private async Task ResumeNodesAsync()
+    {
+        using var timer = new PeriodicTimer(ProbeInterval, time);
+        while (await timer.WaitForNextTickAsync(Stopping))
+        {
+            await Task.WhenAll(tracker.Readers.Suspended.Select(async node =>
+            {
+                Task opening = Tunnels.GetAnyAsync(node).WaitAsync(Stopping);
+                await opening.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                tracker.Readers.SetSuspended(node, isSuspended: !opening.IsCompletedSuccessfully);
+            }));
+        }
+    }
+
+    private void OnAccepted(ConnectionContext client, bool isReader)
     {
         admission.Enter(client);
 
         // Serving can finish synchronously and remove the entry, so a placeholder goes in first.
-        var session = new ClientSession(client, Interlocked.Increment(ref _lastClientId), this);
+        var session = new ClientSession(client, Interlocked.Increment(ref _lastClientId), this, isReader);
         _sessions[session] = Task.CompletedTask;
         _sessions.TryUpdate(session, ServeAsync(session, client), Task.CompletedTask);
     }

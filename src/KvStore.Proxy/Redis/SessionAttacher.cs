@@ -8,11 +8,17 @@ using Microsoft.AspNetCore.Connections;
 namespace KvStore.Proxy;
 
 /// <summary>
-/// Finds the leader and restores a session there, once. No unanswered request is sent before the leader has accepted
+/// Finds a session's node and restores it there, once. No unanswered request is sent before the node has accepted
 /// the session, so every failure here can be retried. If requests are in doubt, the leader first finds their receipts.
 /// </summary>
+/// <param name="reader">Null for a client of the primary endpoint, which needs the leader.</param>
 internal sealed class SessionAttacher(
-    ConnectionContext client, long id, ClientInput input, SessionState state, RedisEndpoint endpoint)
+    ConnectionContext client,
+    long id,
+    ClientInput input,
+    SessionState state,
+    RedisEndpoint endpoint,
+    ReaderBalancer.Placement? reader)
 {
     // A restoration can fail only because another client, the target of its CLIENT TRACKING REDIRECT, moves later.
     private const int MaxRestoreAttempts = 10;
@@ -26,10 +32,12 @@ internal sealed class SessionAttacher(
     private static readonly TimeSpan AttachTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan StoppingTimeout = TimeSpan.FromSeconds(2); // Enough for a leadership transfer.
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(250);
-    private static readonly TimeSpan MaxUntrustedTurn = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan MaxSlowTurn = TimeSpan.FromMilliseconds(100);
 
     private readonly PipeWriter _output = client.Transport.Output;
     private readonly AdmissionTicket _ticket = client.GetTicket();
+    private readonly IRoute _route = (IRoute?)reader ?? endpoint.Tracker;
+    private readonly long _redirectId = reader is null ? 0 : state.RedirectId;
     private int _remainingRestoreAttempts = MaxRestoreAttempts;
     private UnknownOutcomeReason _refusal = UnknownOutcomeReason.Refused; // Once no attempts remain.
 
@@ -38,17 +46,18 @@ internal sealed class SessionAttacher(
     /// <summary>Waits until a leader has accepted the session.</summary>
     /// <remarks>An idle client waits indefinitely, unless its cache may be going stale.</remarks>
     /// <returns>Null if the client must be disconnected.</returns>
-    public async Task<LeaderConnection?> AttachAsync()
+    public async Task<NodeConnection?> AttachAsync()
     {
         input.Resume();
+        reader?.Follow(_redirectId);
         state.WaitingSinceMs ??= Environment.TickCount64;
         using var stopped = new CancellationTokenSource();
         await using var stopping = endpoint.Stopping.Register(() => Stop(stopped));
         using var deadline = new LinkedTimeout(endpoint.Time, stopped.Token, _ticket.Dropped);
         using var urgent = new CancellationTokenSource();
         var timing = StartTimeoutAtFirstRequestAsync(deadline, urgent);
-        var isFailover = endpoint.Tracker.Current is null || state.Requests.EndPosition > 0;
-        LeaderConnection? connection = null;
+        var isFailover = _route.Current is null || state.Requests.EndPosition > 0;
+        NodeConnection? connection = null;
         try
         {
             var priority = state.HasSubscriptions ? new(canceled: true) : urgent.Token;
@@ -65,7 +74,7 @@ internal sealed class SessionAttacher(
             await timing;
             if (isFailover && urgent.IsCancellationRequested && ProxyTracing.IsEnabled)
             {
-                TraceWait(connection?.Leader);
+                TraceWait(connection?.Node);
             }
         }
 
@@ -104,10 +113,10 @@ internal sealed class SessionAttacher(
         }
     }
 
-    private async Task<LeaderConnection?> RetryAttachAsync(CancellationToken urgent, CancellationToken deadline)
+    private async Task<NodeConnection?> RetryAttachAsync(CancellationToken urgent, CancellationToken deadline)
     {
         // The first attempt ignores a client that has closed its side, because such a client can still read replies.
-        var connection = endpoint.Tracker.Current is { } known ? await TryAttachAsync(known, urgent, deadline) : null;
+        var connection = _route.Current is { } known ? await TryAttachAsync(known, urgent, deadline) : null;
         if (connection is not null)
         {
             return connection;
@@ -118,21 +127,21 @@ internal sealed class SessionAttacher(
         while (connection is null && _remainingRestoreAttempts > 0)
         {
             waiting.Token.ThrowIfCancellationRequested();
-            var leader = await endpoint.Tracker.WaitForLeaderAsync(endpoint.Options.LeaderTimeout, waiting.Token);
-            connection = leader is null ? null : await TryAttachAsync(leader, urgent, waiting.Token);
+            var node = await _route.WaitAsync(endpoint.Options.LeaderTimeout, waiting.Token);
+            connection = node is null ? null : await TryAttachAsync(node, urgent, waiting.Token);
         }
 
         return connection;
     }
 
     // After a failure, this returns only when another attempt makes sense.
-    private async Task<LeaderConnection?> TryAttachAsync(
-        Leader leader, CancellationToken urgent, CancellationToken cancellationToken)
+    private async Task<NodeConnection?> TryAttachAsync(
+        Upstream node, CancellationToken urgent, CancellationToken cancellationToken)
     {
-        using var attempt = CancellationTokenSource.CreateLinkedTokenSource(leader.Retired, cancellationToken);
+        using var attempt = CancellationTokenSource.CreateLinkedTokenSource(node.Retired, cancellationToken);
         try
         {
-            if (leader.Claim.RedisEndPoint is not null)
+            if (node.Claim.RedisEndPoint is not null)
             {
                 using var turn = state.Attempts.IsInDoubt
                     ? await endpoint.AttachQueue.WaitForRecoveryTurnAsync(attempt.Token)
@@ -140,10 +149,11 @@ internal sealed class SessionAttacher(
                 try
                 {
                     // After any client's failed logins, the leader delays all logins from a proxy without credentials.
-                    using var turnEnd = new CancellationTokenSource(
-                        endpoint.Options.PeerToken is null ? MaxUntrustedTurn : Timeout.InfiniteTimeSpan);
+                    // A reader waits for its node's lag.
+                    var mayWait = endpoint.Options.PeerToken is null || reader is not null;
+                    using var turnEnd = new CancellationTokenSource(mayWait ? MaxSlowTurn : Timeout.InfiniteTimeSpan);
                     await using var release = turnEnd.Token.Register(turn.Dispose);
-                    if (await ConnectAsync(leader, attempt.Token) is { } connection)
+                    if (await ConnectAsync(node, attempt.Token) is { } connection)
                     {
                         return connection;
                     }
@@ -151,13 +161,14 @@ internal sealed class SessionAttacher(
                 catch (Exception e) when (IsAttachFailure(e) && !attempt.IsCancellationRequested)
                 {
                     // Keeping the turn paces all sessions together, however many wait for a leader that refuses them.
-                    endpoint.ReportFailure(leader, e);
+                    endpoint.ReportFailure(node, e, isReader: reader is not null);
                     if (e is TunnelRefusedException refusal)
                     {
                         Refuse(refusal.Error);
                     }
 
-                    await Task.Delay(RetryDelay, attempt.Token);
+                    var hasOtherNode = reader?.Current is { } other && other != node;
+                    await Task.Delay(hasOtherNode ? TimeSpan.Zero : RetryDelay, attempt.Token);
                     return null;
                 }
             }
@@ -173,20 +184,23 @@ internal sealed class SessionAttacher(
     }
 
     // Returns null if the leader works, but does not take this session.
-    private async Task<LeaderConnection?> ConnectAsync(Leader leader, CancellationToken cancellationToken)
+    private async Task<NodeConnection?> ConnectAsync(Upstream node, CancellationToken cancellationToken)
     {
         using var timeout = new LinkedTimeout(endpoint.Time, cancellationToken);
         timeout.CancelAfter(AttachTimeout);
         var poller = client.GetPoller();
-        var tunnel = await endpoint.Tunnels.GetAsync(leader, poller).WaitAsync(timeout.Token);
-        var connection = new LeaderConnection(leader, tunnel.Open(client.GetAccount()));
+        var tunnel = await endpoint.Tunnels.GetAsync(node, poller).WaitAsync(timeout.Token);
+        var connection = new NodeConnection(node, tunnel.Open(client.GetAccount()));
         var isAttached = false;
         try
         {
             await using (timeout.Token.Register(connection.Stream.Abort))
             {
-                var attempt = state.Attempts.StartAttempt(leader, state.Requests.AfterIndex);
-                var handshake = new RelayHandshake(id, (IPEndPoint)client.RemoteEndPoint!, attempt);
+                var attempt = state.Attempts.StartAttempt(node, state.Requests.AfterIndex);
+                var handshake = new RelayHandshake(id, (IPEndPoint)client.RemoteEndPoint!, attempt)
+                {
+                    Reader = reader is null ? null : new RelayReader(GetPrimaryEndPoint(), _redirectId),
+                };
                 var isFull = !_ticket.IsAdmitted && !endpoint.Admission.HasRoom;
                 state.WriteRestoration(connection.Stream.Output, handshake, isFull);
                 await connection.Stream.Output.FlushAsync(CancellationToken.None);
@@ -212,8 +226,14 @@ internal sealed class SessionAttacher(
         }
     }
 
+    private IPEndPoint GetPrimaryEndPoint()
+    {
+        var address = ((IPEndPoint)client.LocalEndPoint!).Address;
+        return new IPEndPoint(address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address, endpoint.PrimaryPort);
+    }
+
     // Returns whether the node has accepted the session.
-    private async Task<bool> ReadHandshakeResponseAsync(LeaderConnection connection)
+    private async Task<bool> ReadHandshakeResponseAsync(NodeConnection connection)
     {
         var response = (await connection.Stream.Input.ReadAtLeastAsync(RelayProtocol.HeaderBytes)).Buffer;
         if (response.Length < RelayProtocol.HeaderBytes)
@@ -232,7 +252,9 @@ internal sealed class SessionAttacher(
                 connection.Stream.Input.AdvanceTo(response.GetPosition(RelayProtocol.HeaderBytes));
                 return true;
             case RelayFrame.Detached:
-                throw new IOException("The node no longer leads, or reaches too few followers.");
+                throw new IOException(reader is null
+                    ? "The node no longer leads, or reaches too few followers."
+                    : "The node is behind, or reaches no leader with a quorum.");
             case RelayFrame.LogCompacted:
                 GiveUp(UnknownOutcomeReason.LogCompacted);
                 return false;
@@ -310,7 +332,7 @@ internal sealed class SessionAttacher(
     }
 
     // The wait appears in the trace of each waiting request that has one, or else in a trace of its own.
-    private void TraceWait(Leader? leader)
+    private void TraceWait(Upstream? node)
     {
         var requests = new ArrayBufferWriter<byte>();
         Append(state.Requests.Answered);
@@ -341,7 +363,7 @@ internal sealed class SessionAttacher(
         var parents = _ticket.IsAdmitted ? CommandClassifier.FindTraceParents(requests.WrittenMemory) : [];
         foreach (var parent in parents.Distinct().DefaultIfEmpty())
         {
-            ProxyTracing.RecordWait(parent, duration, leader?.NodeId);
+            ProxyTracing.RecordWait(parent, duration, node?.NodeId);
         }
 
         void Append(ReadOnlyMemory<byte> bytes) =>

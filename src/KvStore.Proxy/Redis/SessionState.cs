@@ -62,6 +62,15 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
     public bool IsCaching =>
         _subscriptions.Contains(InvalidationSubscription) || CommandClassifier.EnablesTracking(_settings);
 
+    /// <summary>Whether the client would notice a move: by a missed message, or an aborted transaction.</summary>
+    public bool IsBoundToNode => HasSubscriptions || CommandClassifier.RestoresWatch(_settings);
+
+    /// <summary>The client that receives this one's invalidations, or is about to; 0 for none.</summary>
+    public long RedirectId => CommandClassifier.FindRedirectIds(Requests.Unanswered)
+        .Concat(CommandClassifier.FindRedirectIds(Requests.Answered))
+        .Concat(CommandClassifier.FindRedirectIds(_settings))
+        .FirstOrDefault();
+
     /// <summary>Whether the client has a part of a reply, so that nothing but the rest may follow.</summary>
     public bool HasPartialReply => _partialReply is not null;
 
@@ -83,15 +92,20 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
 
     /// <summary>Notes that a leader may have executed the unanswered requests.</summary>
     /// <param name="mayHavePublished">Whether it may also have delivered their messages.</param>
+    /// <param name="leader">Null if the client is a reader, whose requests are in no log.</param>
     /// <returns>False if there are none.</returns>
-    public bool OnLeftInDoubt(Leader leader, bool mayHavePublished)
+    public bool OnLeftInDoubt(Upstream? leader, bool mayHavePublished)
     {
         if (!Requests.AwaitsReply)
         {
             return false;
         }
 
-        Attempts.OnInDoubt(leader);
+        if (leader is not null)
+        {
+            Attempts.OnInDoubt(leader);
+        }
+
         _inDoubtPosition = Requests.AwaitedPosition;
         _publishedPosition = mayHavePublished ? Requests.EndPosition : _publishedPosition;
         return true;

@@ -12,13 +12,13 @@ internal sealed class SubscriberGate(TimeProvider time)
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(4);
 
     private readonly Lock _lock = new();
-    private readonly Dictionary<ConnectionContext, Leader?> _subscribers = [];
-    private readonly Dictionary<Leader, int> _attachedCounts = [];
-    private readonly Dictionary<Leader, TaskCompletionSource> _waiting = [];
+    private readonly Dictionary<ConnectionContext, Upstream?> _subscribers = [];
+    private readonly Dictionary<Upstream, int> _attachedCounts = [];
+    private readonly Dictionary<Upstream, TaskCompletionSource> _waiting = [];
 
     /// <summary>Records where a client with subscriptions is.</summary>
     /// <param name="leader">Null while the client is between two leaders.</param>
-    public void Set(ConnectionContext subscriber, Leader? leader)
+    public void Set(ConnectionContext subscriber, Upstream? leader)
     {
         lock (_lock)
         {
@@ -45,7 +45,7 @@ internal sealed class SubscriberGate(TimeProvider time)
     /// <see cref="Timeout"/>. The caller must be attached to that leader, which shows that the subscribers can be too.
     /// </summary>
     /// <returns>False if the wait was canceled, or the leader has retired meanwhile.</returns>
-    public async Task<bool> WaitAsync(Leader leader, CancellationToken cancellationToken)
+    public async Task<bool> WaitAsync(Upstream leader, CancellationToken cancellationToken)
     {
         Task opened;
         lock (_lock)
@@ -70,9 +70,9 @@ internal sealed class SubscriberGate(TimeProvider time)
         return true;
     }
 
-    private bool HasAllSubscribers(Leader leader) => _attachedCounts.GetValueOrDefault(leader) == _subscribers.Count;
+    private bool HasAllSubscribers(Upstream leader) => _attachedCounts.GetValueOrDefault(leader) == _subscribers.Count;
 
-    private void AdjustCount(Leader? leader, int delta)
+    private void AdjustCount(Upstream? leader, int delta)
     {
         if (leader is null)
         {
@@ -103,7 +103,7 @@ internal sealed class SubscriberGate(TimeProvider time)
     }
 
     // A subscriber that stayed connected could not tell that it has missed messages.
-    private void DisconnectAbsent(Leader leader)
+    private void DisconnectAbsent(Upstream leader)
     {
         List<ConnectionContext> absent;
         lock (_lock)

@@ -6,6 +6,9 @@ internal static partial class ProxyLog
     [LoggerMessage(400, LogLevel.Information, "Relaying to {NodeId}, the leader of term {Term}")]
     public static partial void LeaderFound(this ILogger logger, string nodeId, long term);
 
+    [LoggerMessage(404, LogLevel.Information, "The reader endpoint is at {Address}")]
+    public static partial void ListeningForReaders(this ILogger logger, string address);
+
     [LoggerMessage(EventId = 401, Message = "Cannot reach {NodeId} at {Address}: {Reason}")]
     public static partial void NodeUnreachable(
         this ILogger logger, LogLevel level, string nodeId, Uri address, string reason);

@@ -12,7 +12,7 @@ internal sealed class ProxyMetrics
     {
         Meter = factory.Create("KvStore.Proxy");
         Meter.CreateObservableCounter(
-            "kvstore.proxy.redis.moves", () => _redisMoves, "{move}", "Redis connections that moved to a new leader.");
+            "kvstore.proxy.redis.moves", () => _redisMoves, "{move}", "Redis connections that moved to another node.");
         Meter.CreateObservableCounter(
             "kvstore.proxy.recoveries",
             () => new[] { Redis.Recoveries, Http.Recoveries },

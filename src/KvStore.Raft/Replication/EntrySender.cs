@@ -28,6 +28,9 @@ internal sealed class EntrySender(RaftState state, LeaderState leader, SnapshotT
     // follower one fsync, whereas several small ones cost one each. A higher value results in smaller messages.
     private const int BatchingThreshold = 8;
 
+    // For this long after a linearizable read, a follower is not spare. Its next read would wait for its fsync.
+    private static readonly TimeSpan ReaderTimeout = TimeSpan.FromSeconds(1);
+
     private TimeSpan _nextBatchAt = TimeSpan.MaxValue;
     private TimeSpan _commitNoticeAt = TimeSpan.MaxValue;
 
@@ -150,12 +153,18 @@ internal sealed class EntrySender(RaftState state, LeaderState leader, SnapshotT
     // Returns the minimum time between two messages with entries to a follower.
     private TimeSpan GetSendInterval(int followerNumber)
     {
-        if (IsSpare(followerNumber))
+        var follower = leader.Followers[followerNumber];
+        if (follower.ReadAt == state.Now)
+        {
+            return TimeSpan.Zero;
+        }
+
+        var hasReaders = state.Now - follower.ReadAt < ReaderTimeout;
+        if (!hasReaders && IsSpare(followerNumber))
         {
             return SpareFollowerInterval;
         }
 
-        var follower = leader.Followers[followerNumber];
         var entriesInFlight = follower.NextIndex - 1 - follower.MatchIndex;
         return entriesInFlight < BatchingThreshold ? TimeSpan.Zero : BatchingInterval;
     }

@@ -52,6 +52,9 @@ internal sealed class FollowerState(
     /// <summary>Reports this node's state to the leader at the end of this step.</summary>
     public void RequestResponse() => _needsResponse = true;
 
+    /// <inheritdoc cref="RaftNode.ObserveLeaderCommit"/>
+    public void ObserveLeaderCommit(long index) => _leaderCommitIndex = Math.Max(_leaderCommitIndex, index);
+
     /// <summary>Finds the match index with the leader's log and truncates the local log after it (Rule 8).</summary>
     public void HandleProbe(Probe probe)
     {

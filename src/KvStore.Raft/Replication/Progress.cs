@@ -58,6 +58,9 @@ public sealed class Progress
     /// <summary>When entries were last sent.</summary>
     internal TimeSpan EntriesSentAt { get; set; }
 
+    /// <summary>When the follower last asked for a read index; null if it never has.</summary>
+    internal TimeSpan? ReadAt { get; set; }
+
     /// <summary>The commit index in the last <see cref="AppendEntries"/> that was sent.</summary>
     internal long SentCommitIndex { get; set; }
 

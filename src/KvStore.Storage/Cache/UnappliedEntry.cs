@@ -18,6 +18,10 @@ internal sealed class UnappliedEntry(
 
     public LogPosition Position => new(entry.Term, Index);
 
+    /// <summary>The index and the time of the last write up to here. Before the cache's first, the time is 0.</summary>
+    public (long Index, long TimeMs) LastWrite { get; } =
+        entry.IsWrite || previous is null ? (entry.Index, entry.TimeMs) : previous.LastWrite;
+
     /// <summary>The counts after this entry and all before it.</summary>
     public NamespaceCounts Counts { get; set; } = counts;
 

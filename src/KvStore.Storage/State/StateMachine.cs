@@ -142,16 +142,29 @@ public sealed class StateMachine
     /// Called on the replication loop with each entry that becomes visible, and with null when any key may have
     /// changed because the log was truncated or a snapshot was installed.
     /// </summary>
-    public Action<Entry?>? OnVisible { get; set; }
+    internal Action<Entry?>? OnVisible { get; private set; }
 
     /// <summary>Returns whether <see cref="OnVisible"/> needs each entry now. It may otherwise miss some.</summary>
-    public Func<bool> IsObserved { get; set; } = static () => false;
+    internal Func<bool> IsObserved { get; private set; } = static () => false;
 
     /// <summary>
     /// The minimum number of rows of bulk writes for a batch to be ingested as SST files. With fewer, creating the
     /// files costs more than it saves. Tests lower the value.
     /// </summary>
     internal int MinIngestRows { get; set; } = 10_000;
+
+    /// <summary>The end of the <see cref="LogTail"/>. Like a read, this starts the indexing. Thread-safe.</summary>
+    public LogEnd LogEnd
+    {
+        get
+        {
+            var tail = Cache.Entries.Tail;
+            return new LogEnd(tail.Position, tail.LastWrite.Index, tail.LastWrite.TimeMs);
+        }
+    }
+
+    /// <summary>An index after which no unapplied entry changes the ACL users. Thread-safe.</summary>
+    public long LastUsersIndex => PartialCache.Entries.LastUsersIndex;
 
     /// <summary>The keys that clients have used lately; null unless <see cref="TrackAccesses"/>. Thread-safe.</summary>
     internal AccessTable? Accesses { get; private set; }
@@ -178,7 +191,7 @@ public sealed class StateMachine
     internal int Format => _log.HardState.Format;
 
     /// <summary>Whether a snapshot has replaced the state machine, but has not been committed yet.</summary>
-    internal bool HasPendingSnapshot => IsIndexing && _writer.Cache != _cache;
+    public bool HasPendingSnapshot => IsIndexing && _writer.Cache != _cache;
 
     /// <summary>The column family that receives the next snapshot.</summary>
     internal ColumnFamily InactiveFamily =>
@@ -240,6 +253,25 @@ public sealed class StateMachine
     {
         _cacheBudget.EngineBytes = _engine.MeasureMemory().BorrowedBytes;
         _cache.Table.Trim();
+    }
+
+    /// <summary>Adds an observer of the entries that become visible.</summary>
+    /// <param name="onVisible">Called on the loop with each entry, or with null if any key may have changed.</param>
+    /// <param name="isNeeded">Returns whether the observer needs each entry now. It may otherwise miss some.</param>
+    public void Observe(Action<Entry?> onVisible, Func<bool> isNeeded)
+    {
+        var isNeededByOthers = IsObserved;
+        OnVisible += onVisible;
+        IsObserved = () => isNeeded() || isNeededByOthers();
+    }
+
+    /// <summary>Counts the uses in a follower's <see cref="AccessLog"/> as if they had been on this node.</summary>
+    public void RecordAccesses(IReadOnlyList<ulong> uses, long nowMs)
+    {
+        for (var i = 0; i < uses.Count; i++)
+        {
+            Accesses?.Record(uses[i], PartialCache.Entries.Tail.Index, nowMs, AccessLog.IsLfu(uses[i]));
+        }
     }
 
     /// <summary>Starts or stops recording which keys clients use. The record takes its memory from the cache.</summary>

@@ -108,6 +108,9 @@ public sealed class Transaction(KeySource source)
     /// <summary>Whether the transaction reads a <see cref="PinnedState"/>, and so sees no later write.</summary>
     public bool IsPinned => Pinned is not null;
 
+    /// <summary>Where to note the keys that are used, if this node does not track them itself; or null.</summary>
+    public AccessLog? AccessLog { get; set; }
+
     /// <summary>Whether the transaction has read so many keys that it conflicts with every write.</summary>
     public bool ConflictsWithAllWrites => _reads.IsIncomplete;
 

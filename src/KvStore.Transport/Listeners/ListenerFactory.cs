@@ -54,7 +54,7 @@ public sealed class ListenerFactory(
     /// <returns>A listener whose connections each have a <see cref="MemoryAccount"/>.</returns>
     /// <exception cref="IOException">The port cannot be bound.</exception>
     public async Task<MultiAddressListener> BindRedisAsync(
-        int port, int maxUnsentBytes, Certificates? certificates, CancellationToken cancellationToken)
+        string setting, int port, int maxUnsentBytes, Certificates? certificates, CancellationToken cancellationToken)
     {
         var isLayered = options.UsesRuntimeSockets || certificates?.LocalCertificate is not null;
         IConnectionListenerFactory transport = options.UsesRuntimeSockets
@@ -78,7 +78,7 @@ public sealed class ListenerFactory(
             catch (Exception e) when (e is AddressInUseException or SocketException)
             {
                 await new MultiAddressListener(listeners).DisposeAsync();
-                throw new IOException($"Cannot listen on REDIS_PORT {port}. {e.Message}", e);
+                throw new IOException($"Cannot listen on {setting} {port}. {e.Message}", e);
             }
         }
 

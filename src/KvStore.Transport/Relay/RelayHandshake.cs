@@ -8,6 +8,10 @@ namespace KvStore.Transport;
 public sealed record RelayHandshake(long ClientId, IPEndPoint ClientAddress, RelayAttempt Attempt)
 {
     private const int ArgumentCount = 8; // The first after the name is unused.
+    private const int ReaderArgumentCount = 10; // An earlier release refuses these, and so accepts no writes.
+
+    /// <summary>Null for a client of the primary endpoint.</summary>
+    public RelayReader? Reader { get; init; }
 
     /// <summary>
     /// The position of the first byte after the handshake. The commands that restore the session count as if they
@@ -31,11 +35,19 @@ public sealed record RelayHandshake(long ClientId, IPEndPoint ClientAddress, Rel
     /// <exception cref="CommandException">The request is malformed.</exception>
     public static RelayHandshake Parse(Arguments request)
     {
-        CommandException.ThrowIfWrongArity(request.Count != ArgumentCount, request);
+        CommandException.ThrowIfWrongArity(request.Count is not (ArgumentCount or ReaderArgumentCount), request);
         CommandException.ThrowIf(!IPEndPoint.TryParse(request.GetString(3), out var address));
         var attempt = RelayAttempt.TryParse(request.GetString(6)) ?? throw new CommandException();
+        RelayReader? reader = null;
+        if (request.Count == ReaderArgumentCount)
+        {
+            CommandException.ThrowIf(!IPEndPoint.TryParse(request.GetString(8), out var primary));
+            reader = new RelayReader(primary!, request.GetInteger(9));
+        }
+
         return new(request.GetInteger(2), address!, attempt)
         {
+            Reader = reader,
             StartPosition = request.GetInteger(4),
             AnsweredPosition = request.GetInteger(5),
             PublishedPosition = request.GetInteger(7),
@@ -47,5 +59,6 @@ public sealed record RelayHandshake(long ClientId, IPEndPoint ClientAddress, Rel
     [
         RelayProtocol.Name, "", $"{ClientId}", $"{ClientAddress}", $"{StartPosition}", $"{AnsweredPosition}",
         Attempt.Format(), $"{PublishedPosition}",
+        .. Reader is null ? [] : new Reply[] { $"{Reader.Primary}", $"{Reader.RedirectId}" },
     ]);
 }

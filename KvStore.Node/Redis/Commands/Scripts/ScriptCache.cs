@@ -1,3 +1,5 @@
+using KvStore.Node.Execution;
+using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Storage;
 using static KvStore.Storage.ScriptRow;
@@ -45,14 +47,20 @@ internal static class ScriptCache
     /// <param name="isEvictable">False for <c>SCRIPT LOAD</c>.</param>
     public static void Add(Transaction txn, string sha1, ReadOnlyMemory<byte> source, bool isReadOnly, bool isEvictable)
     {
+        Span<byte> rowKey = stackalloc byte[Sha1HexLength];
+        Encoding.ASCII.GetBytes(sha1, rowKey);
         if (txn.Caller is IRedisCaller caller && (isReadOnly || caller.ReadOnlyError is not null))
         {
-            caller.LocalScripts.Add(sha1, source, isEvictable);
+            var unshared = (caller as RedisConnection)?.UnsharedScripts;
+            if (unshared is null || !isEvictable || (FindRow(txn, rowKey) is null && !txn.HasCacheMiss))
+            {
+                caller.LocalScripts.Add(sha1, source, isEvictable);
+                unshared?.Add(sha1, source, isEvictable);
+            }
+
             return;
         }
 
-        Span<byte> rowKey = stackalloc byte[Sha1HexLength];
-        Encoding.ASCII.GetBytes(sha1, rowKey);
         var isCached = FindRow(txn, rowKey) is not null;
         if (isCached && isEvictable)
         {
@@ -95,13 +103,32 @@ internal static class ScriptCache
         }
     }
 
-    /// <summary>Caches a script of another shard, whose clients are about to come here.</summary>
-    /// <remarks>A loaded script that does not fit becomes evictable, because it must not hold the slots up.</remarks>
-    public static void Import(Transaction txn, MovedScript script)
+    /// <summary>Makes a node log the <see cref="UnsharedScripts"/> of all nodes whenever it leads.</summary>
+    public static void AcceptShared(Replica replica) => replica.ReadIndexServer.LogScripts = (scripts, complete) =>
     {
-        var loadedBytes = ReadCounter(OpenRows(txn), LoadedBytesKey) + Math.Max(script.Source.Length, MinLoadedBytes);
-        var isEvictable = script.IsEvictable || loadedBytes > MaxLoadedBytes;
-        Add(txn, script.Sha1, script.Source.Memory, isReadOnly: false, isEvictable);
+        var write = new PendingCommand(key: [], arrivedAt: 0) { Execute = AddAll };
+        write.Completion.GetAwaiter().UnsafeOnCompleted(() => replica.Post(
+            _ => complete(write.Result is WriteResult.Success or WriteResult.Unchanged)));
+        _ = replica.Executor.SubmitAsync(write);
+
+        void AddAll(Transaction txn)
+        {
+            foreach (var script in scripts)
+            {
+                Import(txn, script.Sha1, script.Source, script.IsEvictable);
+            }
+        }
+    };
+
+    /// <summary>Caches a script of another shard, whose clients are about to come here.</summary>
+    public static void Import(Transaction txn, MovedScript script) =>
+        Import(txn, script.Sha1, script.Source.Memory, script.IsEvictable);
+
+    // A loaded script that does not fit becomes evictable, because no client is there to get the error.
+    private static void Import(Transaction txn, string sha1, ReadOnlyMemory<byte> source, bool isEvictable)
+    {
+        var loadedBytes = ReadCounter(OpenRows(txn), LoadedBytesKey) + Math.Max(source.Length, MinLoadedBytes);
+        Add(txn, sha1, source, isReadOnly: false, isEvictable || loadedBytes > MaxLoadedBytes);
     }
 
     public static void Clear(Transaction txn)

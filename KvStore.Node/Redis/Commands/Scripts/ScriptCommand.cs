@@ -66,23 +66,24 @@ internal sealed class ScriptCommand : DataCommand, IExecutableCommand
             return connection.ExecuteInOrderAsync(RunAloneAsync, request);
         }
 
-        return MayWrite(request) || connection.Replies.HasSubmitted
+        return MayWrite(connection, request) || connection.Replies.HasSubmitted
             ? connection.SubmitAsync(CreateSubmission(connection, request))
             : connection.Reads.ExecuteAsync(Handler, request);
     }
 
-    private bool MayWrite(Arguments request) => IsWrite && FindSubcommand(request) is not { IsReadOnly: true };
+    private bool MayWrite(RedisConnection connection, Arguments request) =>
+        IsWrite && !connection.IsReader && FindSubcommand(request) is not { IsReadOnly: true };
 
     private Task<Reply> RunAloneAsync(RedisConnection connection, Arguments request) =>
         connection.FindRemoteLeader() is { } leaderId && RunsOnFollower(request)
             ? connection.Reads.RunOnFollowerAsync(Handler, request, leaderId)
-            : MayWrite(request) ? CreateSubmission(connection, request).RunAsync()
+            : MayWrite(connection, request) ? CreateSubmission(connection, request).RunAsync()
             : connection.Reads.ReadAsync(Handler, request);
 
     private SubmittedCommand CreateSubmission(RedisConnection connection, Arguments request)
     {
         var copy = request.Copy();
-        var isWrite = MayWrite(copy);
+        var isWrite = MayWrite(connection, copy);
         var bytes = copy.ByteCount + (isWrite ? 0 : ReplyQueue.EstimatedReadBytes);
         return new SubmittedCommand(connection, Name, isWrite, GetFirstKey(copy), Handler, copy, bytes);
     }

@@ -71,7 +71,7 @@ internal static class ConnectionCommands
         }
 
         connection.Replies.IsResp3 = protocol == 3;
-        var isMaster = connection.RequiresLeader || connection.Server.Status.IsWritableLeader;
+        var isMaster = connection.RequiresLeader || (!connection.IsReader && connection.Server.Status.IsWritableLeader);
         return Reply.Map(
             "server", "redis",
             "version", Reply.RedisVersion,

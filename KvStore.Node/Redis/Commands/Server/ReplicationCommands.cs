@@ -32,7 +32,7 @@ internal static class ReplicationCommands
             return new Reply[] { "master", status.LastIndex, followers.ToArray() };
         }
 
-        var leaderUrl = ReplicationView.FindLeaderUrl(peers, status);
+        var leaderUrl = ReplicationView.FindMasterUrl(connection, status);
         var linkState = leaderUrl is null ? "connect" : "connected";
         return new Reply[] { "slave", leaderUrl?.IdnHost ?? "", leaderUrl?.Port ?? 0, linkState, status.LastIndex };
     }

@@ -20,7 +20,7 @@ internal static class SentinelCommands
     private static Reply Execute(RedisConnection connection, Arguments request)
     {
         CommandException.ThrowIf(
-            connection.RequiresLeader,
+            connection.Relay is not null,
             "ERR unknown command 'SENTINEL': the primary endpoint follows the leader, and needs no Sentinel");
         connection.Calls.IsSentinelClient ??= true;
         var server = connection.Server;

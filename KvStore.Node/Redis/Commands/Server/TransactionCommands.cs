@@ -101,6 +101,9 @@ internal static class TransactionCommands
 
             var finalDatabase = connection.Database;
 
+            // A reader could queue no write but a script, which is stopped at its first write.
+            var isWrite = multi.IsWrite && !connection.IsReader;
+
             // Scripts consult the connection's state on a follower and for tracking, and other commands change it.
             var hasState = connection.FindRemoteLeader() is not null || connection.Tracking is not null;
 
@@ -110,11 +113,11 @@ internal static class TransactionCommands
                 || multi.MayLeaveDatabase(connection.Database)
                 || (hasState && multi.HasScripts)
                 || watchesMany
-                || (queued.IsExpensive && !multi.IsWrite))
+                || (queued.IsExpensive && !isWrite))
             {
                 await connection.ExecuteInOrderAsync(RunAloneAsync, request);
             }
-            else if (multi.IsWrite || connection.Replies.HasSubmitted)
+            else if (isWrite || connection.Replies.HasSubmitted)
             {
                 await connection.SubmitAsync(CreateSubmission());
             }
@@ -126,7 +129,7 @@ internal static class TransactionCommands
             SubmittedCommand CreateSubmission() => new(
                 connection,
                 multi.GetOperationName(),
-                multi.IsWrite,
+                isWrite,
                 multi.GetFirstKey(),
                 Execute,
                 request: default,
@@ -141,7 +144,7 @@ internal static class TransactionCommands
                 var firstMode = queued.IsExpensive ? ExecutionMode.PinnedDedicated : ExecutionMode.Inline;
                 var reply = connection.FindRemoteLeader() is { } leaderId && multi.RunsOnFollower
                     ? await connection.Reads.RunOnFollowerAsync(Execute, request, leaderId)
-                    : multi.IsWrite ? await CreateSubmission().RunAsync()
+                    : isWrite ? await CreateSubmission().RunAsync()
                     : await connection.Reads.ReadAsync(Execute, request, firstMode);
                 if (reply.Kind != ReplyKind.Error)
                 {

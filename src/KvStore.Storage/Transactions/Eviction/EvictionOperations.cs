@@ -28,7 +28,7 @@ public static class EvictionOperations
     public static ReadResult Use(this Transaction txn, ReadOnlySpan<byte> key)
     {
         var row = txn.Read(key);
-        if (txn.Source.Accesses is not null && txn.Caller?.IsNoTouch != true)
+        if (TracksAccesses(txn) && txn.Caller?.IsNoTouch != true)
         {
             txn.Touch(key, exists: row.Value is not null);
         }
@@ -41,13 +41,20 @@ public static class EvictionOperations
     public static void Touch(this Transaction txn, ReadOnlySpan<byte> key, bool exists = true)
     {
         // A run that has missed the cache is repeated.
-        if (txn.Source.Accesses is { } accesses
+        if (TracksAccesses(txn)
             && txn.GetEvictionGroup().Policy is { TracksAccesses: true } policy
             && (exists || policy.IsLfu)
             && !txn.HasCacheMiss)
         {
-            var index = txn.Source.PartialCache.Entries.Tail.Index;
-            accesses.Record(KeyComparer.HashLong(txn.Namespace, key), index, txn.StartTimeMs, policy.IsLfu);
+            var hash = KeyComparer.HashLong(txn.Namespace, key);
+            if (txn.Source.Accesses is { } accesses)
+            {
+                accesses.Record(hash, txn.Source.PartialCache.Entries.Tail.Index, txn.StartTimeMs, policy.IsLfu);
+            }
+            else
+            {
+                txn.AccessLog?.Add(hash, policy.IsLfu);
+            }
         }
     }
 
@@ -95,4 +102,6 @@ public static class EvictionOperations
         txn.Notify(KeyspaceEventFlags.Evicted, "evicted", key);
         txn.CountEviction();
     }
+
+    private static bool TracksAccesses(Transaction txn) => txn.Source.Accesses is not null || txn.AccessLog is not null;
 }

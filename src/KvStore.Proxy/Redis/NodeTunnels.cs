@@ -6,12 +6,12 @@ using KvStore.Transport;
 namespace KvStore.Proxy;
 
 /// <summary>
-/// The proxy's tunnels to the leader: one for each socket thread, so that one thread serves a client and its stream.
-/// A tunnel to a retired leader closes with its last stream. This class is thread-safe.
+/// The proxy's tunnels to each node: one for each socket thread, so that one thread serves a client and its stream.
+/// A tunnel to a retired node closes with its last stream. This class is thread-safe.
 /// </summary>
-/// <param name="certificates">Validates the certificate of a leader that uses TLS.</param>
+/// <param name="certificates">Validates the certificate of a node that uses TLS.</param>
 /// <param name="token">The cluster's credentials; null if the proxy has none.</param>
-internal sealed class LeaderTunnels(Certificates certificates, string? token, TimeProvider time, ILogger logger)
+internal sealed class NodeTunnels(Certificates certificates, string? token, TimeProvider time, ILogger logger)
 {
     private const int MaxUnsentBytes = 64 << 10;
     private const int MaxResponseBytes = 512;
@@ -21,17 +21,17 @@ internal sealed class LeaderTunnels(Certificates certificates, string? token, Ti
     private readonly Lock _gate = new();
     private readonly List<Slot> _slots = [];
 
-    /// <summary>Returns a tunnel to a leader. Concurrent callers share one attempt to connect.</summary>
+    /// <summary>Returns a tunnel to a node. Concurrent callers share one attempt to connect.</summary>
     /// <param name="poller">The client's poller; null with the runtime's sockets.</param>
-    public Task<Tunnel> GetAsync(Leader leader, Poller? poller)
+    public Task<Tunnel> GetAsync(Upstream node, Poller? poller)
     {
         lock (_gate)
         {
-            var slot = _slots.Find(slot => slot.Leader == leader && slot.Poller == poller && slot.IsUsable);
+            var slot = _slots.Find(slot => slot.Node == node && slot.Poller == poller && slot.IsUsable);
             if (slot is null)
             {
                 var opened = new TaskCompletionSource<Tunnel>(TaskCreationOptions.RunContinuationsAsynchronously);
-                slot = new Slot(leader, poller, opened.Task, Task.Run(() => RunAsync(leader, poller, opened)));
+                slot = new Slot(node, poller, opened.Task, Task.Run(() => RunAsync(node, poller, opened)));
                 _slots.RemoveAll(static slot => slot.Running.IsCompleted);
                 _slots.Add(slot);
             }
@@ -40,12 +40,12 @@ internal sealed class LeaderTunnels(Certificates certificates, string? token, Ti
         }
     }
 
-    /// <summary>Returns a tunnel to a leader, for whichever thread has used one last.</summary>
-    public Task<Tunnel> GetAnyAsync(Leader leader)
+    /// <summary>Returns a tunnel to a node, for whichever thread has used one last.</summary>
+    public Task<Tunnel> GetAnyAsync(Upstream node)
     {
         lock (_gate)
         {
-            return GetAsync(leader, _slots.LastOrDefault()?.Poller);
+            return GetAsync(node, _slots.LastOrDefault()?.Poller);
         }
     }
 
@@ -100,20 +100,20 @@ internal sealed class LeaderTunnels(Certificates certificates, string? token, Ti
         }
     }
 
-    private async Task RunAsync(Leader leader, Poller? poller, TaskCompletionSource<Tunnel> opened)
+    private async Task RunAsync(Upstream node, Poller? poller, TaskCompletionSource<Tunnel> opened)
     {
         try
         {
             using var timeout = new CancellationTokenSource(ConnectTimeout, time);
-            var endPoint = leader.Claim.RedisEndPoint!;
+            var endPoint = node.Claim.RedisEndPoint!;
             await using var socket = await ConnectAsync(endPoint, poller, timeout.Token);
-            await using var stream = leader.Claim.RedisUsesTls
-                ? await certificates.ConnectAsync(socket, leader.NodeId, endPoint.Host, protocol: null, timeout.Token)
+            await using var stream = node.Claim.RedisUsesTls
+                ? await certificates.ConnectAsync(socket, node.NodeId, endPoint.Host, protocol: null, timeout.Token)
                 : socket;
             await RequestTunnelAsync(stream, timeout.Token);
 
             var tunnel = new Tunnel(TunnelLink.FromConnected(socket, stream, poller), MaxUnsentBytes) { Time = time };
-            await using var retirement = leader.Retired.Register(tunnel.Drain);
+            await using var retirement = node.Retired.Register(tunnel.Drain);
             opened.SetResult(tunnel);
             await tunnel.RunAsync();
         }
@@ -126,7 +126,7 @@ internal sealed class LeaderTunnels(Certificates certificates, string? token, Ti
         }
     }
 
-    private sealed record Slot(Leader Leader, Poller? Poller, Task<Tunnel> Opened, Task Running)
+    private sealed record Slot(Upstream Node, Poller? Poller, Task<Tunnel> Opened, Task Running)
     {
         public bool IsUsable => !Opened.IsCompleted || Opened is { IsCompletedSuccessfully: true, Result.IsOpen: true };
     }

@@ -2,8 +2,8 @@ using System.Net;
 
 namespace KvStore.Proxy;
 
-/// <summary>A node that has reported itself as the leader of a term, with the addresses at which to reach it.</summary>
-internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
+/// <summary>A node to which the proxy relays clients: the leader of one term, or a node that serves readers.</summary>
+internal sealed class Upstream(NodeClaim claim, CancellationToken retired)
 {
     /// <summary>
     /// Whether the node had stopped answering, or was replaced without its knowledge, so that waiting for its
@@ -11,7 +11,7 @@ internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
     /// </summary>
     public volatile bool HasVanished;
 
-    public LeaderClaim Claim => claim;
+    public NodeClaim Claim => claim;
 
     public string NodeId => claim.NodeId;
 
@@ -27,14 +27,15 @@ internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
     /// <summary>
     /// Canceled when another leader is known, or when this one has not been confirmed for longer than
     /// <see cref="ProxyOptions.LeaderTimeout"/>. A request that is in flight then may never get a response.
+    /// For a node that serves readers, it is canceled when the node is no longer fit for that.
     /// </summary>
     public CancellationToken Retired => retired;
 }
 
-/// <summary>What a node that claims to lead has said about itself in one poll.</summary>
+/// <summary>What a node has said about itself in one poll.</summary>
 /// <param name="Address">The node's HTTP address, as resolved by service discovery.</param>
 /// <param name="RedisEndPoint">Null if the node has no Redis listener.</param>
 /// <param name="RedisUsesTls">Whether the Redis listener requires TLS.</param>
 /// <param name="WriteTimeout">How long it lets a request wait for its quorum.</param>
-internal sealed record LeaderClaim(
+internal sealed record NodeClaim(
     string NodeId, long Term, Uri Address, DnsEndPoint? RedisEndPoint, bool RedisUsesTls, TimeSpan WriteTimeout);

@@ -1,0 +1,307 @@
+using KvStore.Node.Configuration;
+using KvStore.Node.Execution;
+using KvStore.Node.Runtime;
+using KvStore.Storage;
+
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// Gets a <see cref="ReadIndex"/> from the leader, which may be this node, and waits until this node has reached it
+/// (Rule 25 in docs/replication.md). Members must be used on the loop unless they are documented as thread-safe.
+/// </summary>
+/// <remarks>
+/// One request of each kind is in flight, and the reads that arrive meanwhile share the next. They must not share that
+/// one: the leader may have answered it, and then have acknowledged a write, before they began. A request that is lost
+/// with a connection or a leader is followed by another, whose response serves the reads of both.
+/// </remarks>
+internal sealed class ReadIndexClient(
+    ReplicaOptions options,
+    RaftNode raftNode,
+    ReadIndexServer server,
+    IPeerNetwork network,
+    INodeThreads threads,
+    ClusterTime clock,
+    Random random)
+{
+    /// <summary>The size of the scripts that can be on their way to the leader.</summary>
+    public const int MaxScriptBytes = 4 << 20;
+
+    private const long NoTerm = -1;
+
+    private readonly RaftStatus _raft = raftNode.Status;
+    private readonly Lock _gate = new();
+    private readonly Pipeline[] _pipelines = [.. Enum.GetValues<ReadIndexKind>().Select(kind => new Pipeline(kind))];
+    private int _batchCount; // Spares a node without such reads all work.
+    private long _scriptBytes;
+    private long? _lastId;
+    private long _term;
+    private long _applicableIndex;
+    private string? _leaderId;
+    private LogPosition _visible; // In the store, which follows Raft only at the end of an iteration.
+    private bool _isStopped;
+
+    /// <summary>The current term. It changes before a new leader can change the log. Thread-safe.</summary>
+    public long Term => Volatile.Read(ref _term);
+
+    /// <summary>The index up to which the store's entries are committed and visible. Thread-safe.</summary>
+    public long ApplicableIndex => Volatile.Read(ref _applicableIndex);
+
+    /// <summary>The uses of keys that the next request reports. Thread-safe.</summary>
+    public AccessLog Accesses { get; } = new();
+
+    /// <summary>When a request is due. Timeouts need no timer, because the loop runs several times a second.</summary>
+    public TimeSpan NextTimer
+    {
+        get
+        {
+            var timer = TimeSpan.MaxValue;
+            foreach (var pipeline in IsIdle ? [] : _pipelines)
+            {
+                timer = new TimeSpan(Math.Min(timer.Ticks, pipeline.DueAt.Ticks));
+            }
+
+            return timer;
+        }
+    }
+
+    private bool IsIdle => Volatile.Read(ref _batchCount) == 0;
+
+    /// <summary>Requests an index for reads that have arrived. Thread-safe.</summary>
+    /// <param name="complete">
+    /// Called on the loop. The index is null after a timeout, or with <see cref="ReadOutcome.NotLeader"/> if the leader
+    /// gives none to this node.
+    /// </param>
+    /// <param name="scripts">For <see cref="ReadIndexKind.Scripts"/>. Too many fail at once, on this thread.</param>
+    public void Request(
+        ReadIndexKind kind, Action<ReadOutcome, ReadIndex?> complete, IReadOnlyList<SharedScript>? scripts = null)
+    {
+        var pipeline = _pipelines[(int)kind];
+        var scriptBytes = scripts?.Sum(static script => (long)script.Source.Length) ?? 0;
+        if (scriptBytes > 0 && Interlocked.Add(ref _scriptBytes, scriptBytes) > MaxScriptBytes)
+        {
+            Interlocked.Add(ref _scriptBytes, -scriptBytes);
+            complete(ReadOutcome.TimedOut, null);
+            return;
+        }
+
+        var mustWake = false;
+        lock (_gate)
+        {
+            if (pipeline.Open is null)
+            {
+                pipeline.Open = new Batch();
+                Interlocked.Increment(ref _batchCount);
+                mustWake = !pipeline.IsAwaitingResponse; // Otherwise that response wakes the loop.
+            }
+
+            pipeline.Open.Reads.Add(complete);
+            pipeline.Open.Scripts.AddRange(scripts ?? []);
+            pipeline.Open.ScriptBytes += scriptBytes;
+        }
+
+        if (mustWake)
+        {
+            threads.Wake();
+        }
+    }
+
+    /// <summary>Handles the leader's response.</summary>
+    public void Receive(string from, ReadIndexResponse response)
+    {
+        if (from != _raft.LeaderId || response.Term != _raft.Term || response.ClusterId != _raft.ClusterId)
+        {
+            return;
+        }
+
+        raftNode.ObserveLeaderCommit(response.CommitIndex);
+        foreach (var pipeline in _pipelines)
+        {
+            for (var i = pipeline.IndexOf(response.Id); i >= 0 && pipeline.Sent[i].Response is null; i--)
+            {
+                pipeline.Sent[i].Response = response;
+                pipeline.Sent[i].AnsweredAt = clock.Elapsed;
+            }
+
+            pipeline.Update();
+        }
+    }
+
+    /// <summary>Notes a change of the term or the leader. Call it before an iteration changes the log.</summary>
+    public void ObserveTerm()
+    {
+        var term = _raft.IsHalted ? NoTerm : _raft.Term;
+        if (term == _term && _raft.LeaderId == _leaderId)
+        {
+            return;
+        }
+
+        Volatile.Write(ref _term, term);
+        _leaderId = _raft.LeaderId;
+        foreach (var pipeline in _pipelines)
+        {
+            pipeline.Sent.ForEach(static batch => batch.Response = null);
+            pipeline.RetryAt = TimeSpan.Zero;
+            pipeline.Update();
+        }
+    }
+
+    /// <summary>Sends the requests that are due. Call it while Raft accepts input.</summary>
+    public void SendRequests()
+    {
+        // No read has followed the last ones, so their uses of keys need a request of their own.
+        if (IsIdle && !Accesses.IsEmpty && _raft.Now >= _pipelines[(int)ReadIndexKind.Lease].RetryAt)
+        {
+            Request(ReadIndexKind.Lease, static (_, _) => { });
+        }
+
+        foreach (var pipeline in IsIdle ? [] : _pipelines)
+        {
+            if (pipeline.DueAt <= clock.Elapsed)
+            {
+                CloseBatch(pipeline);
+                Send(pipeline);
+            }
+        }
+    }
+
+    /// <summary>Notes that the store has made the entries of this iteration visible.</summary>
+    public void OnVisible()
+    {
+        _visible = _raft.Terms.PositionAt(_raft.VisibleIndex);
+        Volatile.Write(ref _applicableIndex, _raft.ApplicableIndex);
+    }
+
+    /// <summary>Completes the reads whose index is reached or refused, or whose time is up.</summary>
+    /// <remarks>The store must have the entries of this iteration, but need not have synced them.</remarks>
+    public void CompleteReady()
+    {
+        foreach (var pipeline in IsIdle ? [] : _pipelines)
+        {
+            while (pipeline.Sent is [var batch, ..] && GetOutcome(batch) is { } outcome)
+            {
+                pipeline.Sent.RemoveAt(0);
+                pipeline.Update();
+                Interlocked.Decrement(ref _batchCount);
+                Interlocked.Add(ref _scriptBytes, -batch.ScriptBytes);
+                var index = outcome == ReadOutcome.Ready
+                    ? new ReadIndex(this, batch.Response!, _raft.Terms, batch.AnsweredAt, clock.Elapsed)
+                    : null;
+                foreach (var complete in batch.Reads)
+                {
+                    complete(outcome, index);
+                }
+            }
+        }
+    }
+
+    /// <summary>Makes reads fail instead of waiting from now on, because the node is stopping.</summary>
+    public void Stop() => _isStopped = true;
+
+    private void CloseBatch(Pipeline pipeline)
+    {
+        lock (_gate)
+        {
+            if (pipeline.Open is { } batch)
+            {
+                _lastId = (_lastId ?? random.NextInt64(long.MaxValue / 2)) + 1;
+                batch.Id = _lastId.Value;
+                var maxLag = TimeSpan.FromMilliseconds(_raft.Settings?.MaxDelayMs ?? 0);
+                batch.Deadline = clock.Elapsed + options.WriteTimeout + maxLag;
+                pipeline.Sent.Add(batch);
+                pipeline.Update();
+                pipeline.Open = null;
+            }
+        }
+    }
+
+    private void Send(Pipeline pipeline)
+    {
+        pipeline.RetryAt = clock.Elapsed + RaftTimeouts.Heartbeat;
+        if (_leaderId is null || _leaderId != _raft.LeaderId || _term != _raft.Term)
+        {
+            return; // ObserveTerm makes the request due again.
+        }
+
+        var request = new ReadIndexRequest(pipeline.Sent[^1].Id, pipeline.Kind)
+        {
+            ClusterId = _raft.ClusterId,
+            Term = _term,
+            Accesses = Accesses.Drain(),
+            Scripts = pipeline.Kind == ReadIndexKind.Scripts ? [.. pipeline.Sent.SelectMany(sent => sent.Scripts)] : [],
+        };
+        if (_raft.Role == Role.Leader)
+        {
+            server.Answer(request, response => Receive(options.NodeId, response));
+        }
+        else if (_raft.FindPeer(_leaderId)?.Format >= FormatVersions.FollowerReads)
+        {
+            network.Send(_leaderId, request);
+        }
+        else
+        {
+            Receive(_leaderId, request.Refuse());
+        }
+    }
+
+    private ReadOutcome? GetOutcome(Batch batch)
+    {
+        if (_isStopped || _raft.IsHalted || batch.Response is { IsRefused: true })
+        {
+            return ReadOutcome.NotLeader;
+        }
+
+        if (batch.Response is { } response && HasReached(response))
+        {
+            return ReadOutcome.Ready;
+        }
+
+        return clock.Elapsed >= batch.Deadline ? ReadOutcome.TimedOut : null;
+    }
+
+    // A log that has an entry of the leader's term is a prefix of the leader's log.
+    private bool HasReached(ReadIndexResponse leader) =>
+        _visible.Term == leader.Term && _visible.Index >= leader.CommitIndex && _raft.LastIndex >= leader.LastIndex;
+
+    /// <summary>The reads that share one request.</summary>
+    private sealed class Batch
+    {
+        public List<Action<ReadOutcome, ReadIndex?>> Reads { get; } = [];
+
+        public List<SharedScript> Scripts { get; } = [];
+
+        public long ScriptBytes { get; set; }
+
+        public long Id { get; set; }
+
+        public TimeSpan Deadline { get; set; }
+
+        public ReadIndexResponse? Response { get; set; }
+
+        public TimeSpan AnsweredAt { get; set; }
+    }
+
+    /// <summary>The batches of one kind, which must not wait for those of a slower kind.</summary>
+    private sealed class Pipeline(ReadIndexKind kind)
+    {
+        /// <summary>The batch that reads can still join.</summary>
+        public volatile Batch? Open;
+
+        private volatile bool _isAwaitingResponse;
+
+        public ReadIndexKind Kind => kind;
+
+        /// <summary>The other batches, oldest first. Call <see cref="Update"/> after any change.</summary>
+        public List<Batch> Sent { get; } = [];
+
+        public bool IsAwaitingResponse => _isAwaitingResponse;
+
+        public TimeSpan RetryAt { get; set; }
+
+        public TimeSpan DueAt => IsAwaitingResponse ? RetryAt : Open is null ? TimeSpan.MaxValue : TimeSpan.Zero;
+
+        public int IndexOf(long id) => Sent.Count == 0 ? -1 : Sent.FindLastIndex(batch => batch.Id == id);
+
+        // The fence pairs with that in Request: either the loop then finds the new batch, or its reader wakes the loop.
+        public void Update() => Interlocked.Exchange(ref _isAwaitingResponse, Sent is [.., { Response: null }]);
+    }
+}

@@ -1,0 +1,126 @@
+using KvStore.Node.Execution;
+using KvStore.Node.Runtime;
+using KvStore.Storage;
+
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// The leader's side of reads on followers (Rule 25 in docs/replication.md). It confirms each request like a read of
+/// its own, and responds with its log position and its time. Used only on the replication loop.
+/// </summary>
+internal sealed class ReadIndexServer(
+    RaftNode raftNode,
+    StateMachine state,
+    PendingReads pending,
+    ReadCoordinator coordinator,
+    CommandScheduler scheduler,
+    IPeerNetwork network,
+    ClusterTime clock)
+{
+    private readonly RaftStatus _raft = raftNode.Status;
+
+    /// <summary>Logs scripts, and then tells its callback on the loop whether that has succeeded.</summary>
+    public Action<IReadOnlyList<SharedScript>, Action<bool>> LogScripts { private get; set; } =
+        static (_, complete) => complete(false);
+
+    /// <summary>Handles a follower's request. One for another leader is ignored, and will be repeated there.</summary>
+    public void Receive(string from, ReadIndexRequest request)
+    {
+        if (!IsLeaderFor(request) || _raft.FindFollower(from) is not { } follower)
+        {
+            return;
+        }
+
+        if (follower.IsPaused || follower.Peer.SnapshotIndex > 0)
+        {
+            network.Send(from, request.Refuse());
+            return;
+        }
+
+        raftNode.ExpediteReplication(follower);
+        Answer(request, response => network.Send(from, response));
+    }
+
+    /// <summary>Handles a request of any node, this one included. There is no response once the term is over.</summary>
+    public void Answer(ReadIndexRequest request, Action<ReadIndexResponse> respond)
+    {
+        state.RecordAccesses(request.Accesses, clock.NowMs);
+        switch (request.Kind)
+        {
+            case ReadIndexKind.SafeTime:
+                scheduler.StartRead(
+                    ExecutionMode.LoopCached,
+                    canStart: () => scheduler.TryPushWriteTime(clock.NowMs),
+                    start: () => Confirm(request, respond));
+                break;
+            case ReadIndexKind.Scripts:
+                LogScripts(request.Scripts, OnLogged);
+                break;
+            default:
+                Confirm(request, respond);
+                break;
+        }
+
+        void OnLogged(bool isLogged)
+        {
+            if (isLogged)
+            {
+                Confirm(request, respond);
+            }
+            else if (IsLeaderFor(request))
+            {
+                respond(request.Refuse());
+            }
+        }
+    }
+
+    private bool IsLeaderFor(ReadIndexRequest request) =>
+        _raft.Role == Role.Leader && request.Term == _raft.Term && request.ClusterId == _raft.ClusterId;
+
+    private void Confirm(ReadIndexRequest request, Action<ReadIndexResponse> respond)
+    {
+        if (!IsLeaderFor(request))
+        {
+            return;
+        }
+
+        var ticket = coordinator.BeginRead();
+        var nowMs = ticket.NowUs / 1_000;
+        var provesAllExpiries = !scheduler.IsBackdating
+            || (request.Kind == ReadIndexKind.SafeTime && scheduler.TryPushWriteTime(nowMs));
+
+        // The store has the writes of this iteration before Raft is told of them.
+        var lastIndex = Math.Max(_raft.LastIndex, state.LogEnd.Position.Index);
+
+        // Until an entry of its term is committed, a leader does not know what its predecessors have committed.
+        var awaitedIndex = request.Kind == ReadIndexKind.Commit || !_raft.IsCaughtUp ? lastIndex : 0;
+        if (request.Kind == ReadIndexKind.Quorum)
+        {
+            pending.AddLinearizableRead(awaitedIndex, clock.Elapsed, Complete);
+        }
+        else
+        {
+            pending.AddLeaseRead(awaitedIndex, clock.Elapsed, Complete);
+        }
+
+        void Complete(ReadOutcome outcome)
+        {
+            if (outcome == ReadOutcome.Ready)
+            {
+                respond(new ReadIndexResponse(request.Id)
+                {
+                    ClusterId = request.ClusterId,
+                    Term = request.Term,
+                    CommitIndex = _raft.CommitIndex,
+                    TimeUs = ticket.NowUs,
+                    LastIndex = lastIndex,
+                    SafeTimeMs = provesAllExpiries ? nowMs : ticket.SafeTimeMs,
+                });
+            }
+            else if (outcome == ReadOutcome.TimedOut)
+            {
+                respond(request.Refuse());
+            }
+        }
+    }
+}

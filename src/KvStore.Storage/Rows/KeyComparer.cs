@@ -24,7 +24,11 @@ public sealed class KeyComparer
     internal static int HashKey(ReadOnlySpan<byte> key) => Instance.GetHashCode(key) & int.MaxValue;
 
     /// <summary>Computes the hash by which the <see cref="AccessTable"/> identifies a client's key.</summary>
-    internal static ulong HashLong(int ns, ReadOnlySpan<byte> key) => XxHash3.HashToUInt64(key, _seed ^ ns);
+    /// <remarks>
+    /// It must be the same in every process, because followers report it to the leader. Keys that collide cost no time
+    /// there, and only blur each other's history.
+    /// </remarks>
+    internal static ulong HashLong(int ns, ReadOnlySpan<byte> key) => XxHash3.HashToUInt64(key, seed: ns);
 
     /// <inheritdoc/>
     public ByteString Create(ReadOnlySpan<byte> alternate) => ByteString.CopyFrom(alternate);

@@ -1,0 +1,160 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+
+namespace KvStore.Tests.Proxy;
+
+/// <summary>Clients of the reader endpoint while no node fails.</summary>
+public sealed class ReaderEndpointTests(ReaderScenario shared) : IClassFixture<ReaderScenario>
+{
+    [Fact]
+    public async Task Every_kind_of_read_sees_the_last_write_although_its_follower_lags()
+    {
+        await using var test = await ReaderScenario.StartAsync();
+        await test.Cluster.SetLagAsync(0, 60);
+        using var writer = await test.Proxy.ConnectRedisAsync();
+        using var first = await test.ConnectAsync();
+        using var second = await test.ConnectAsync();
+        string[][] reads =
+        [
+            ["STRLEN k"], ["EVAL \"return redis.call('strlen', KEYS[1])\" 1 k"], ["MULTI", "STRLEN k", "EXEC"],
+            ["DBSIZE"], ["EVAL_RO \"for i = 1, 1000000 do end return #redis.call('keys', '*')\" 0"],
+        ];
+
+        await writer.ExecuteAsync("SET k x");
+        for (var length = 2; length < 22; length++)
+        {
+            await writer.ExecutePipelineAsync("APPEND k x", $"SET other{length} x");
+            var read = reads[length % reads.Length];
+            var replies = await Task.WhenAll(first.ExecutePipelineAsync(read), second.ExecutePipelineAsync(read));
+            Assert.All(replies, reply => Assert.EndsWith($":{length}", reply[^1]));
+        }
+    }
+
+    [Fact]
+    public async Task The_endpoint_is_a_replica_of_the_primary_endpoint_even_on_a_single_node()
+    {
+        await using var cluster = await TestCluster.StartAsync(new() { Size = 1 });
+        await using var proxy = await cluster.StartProxyAsync();
+        using var client = await RedisClient.ConnectAsync(proxy.ReaderPort);
+        string[] writes =
+        [
+            "SET k v", "BLPOP k 0", "FLUSHALL", "EVAL \"return redis.call('set', 'k', 'v')\" 0", "ACL SETUSER a",
+            "CONFIG SET maxmemory 1gb", "SCRIPT FLUSH", "FUNCTION FLUSH", "GETEX k",
+        ];
+
+        Assert.All(await client.ExecutePipelineAsync(writes), reply => Assert.StartsWith("-READONLY", reply));
+        var transaction = await client.ExecutePipelineAsync("MULTI", "SET k v", "EXEC");
+        Assert.Matches(@"^\+OK -READONLY .* -EXECABORT", string.Join(' ', transaction));
+        Assert.Equal(":0", await client.ExecuteAsync("DBSIZE"));
+        Assert.Contains($"slave $9 127.0.0.1 :{proxy.RedisPort} $9 connected", await client.ExecuteAsync("ROLE"));
+        Assert.Matches(@"(?s)role:slave.*master_link_status:up", await client.ExecuteAsync("INFO"));
+        Assert.Contains("role $7 replica", await client.ExecuteAsync("HELLO"));
+        Assert.StartsWith("-ERR WAIT cannot", await client.ExecuteAsync("WAIT 0 0"));
+    }
+
+    [Theory]
+    [InlineData("SCRIPT LOAD \"return 1\"", "e0e1f9fabfc9d4800c877a703b823ac0578ff8db", ":1")]
+    [InlineData("EVAL_RO \"return 2\" 0", "7f923f79fe76194c868d7e1d0820de36700eb649", ":2")]
+    public async Task A_script_that_one_follower_has_cached_works_on_every_node(string load, string sha1, string reply)
+    {
+        using var client = await shared.ConnectAsync();
+        await client.ExecuteAsync(load);
+
+        Assert.Equal(reply, await shared.Proxy.ExecuteAsync($"EVALSHA {sha1} 0"));
+        Assert.Equal(reply, await client.ExecuteAsync($"EVALSHA_RO {sha1} 0"));
+        await shared.Proxy.ExecuteAsync("SCRIPT FLUSH");
+        Assert.StartsWith("-NOSCRIPT", await client.ExecuteAsync($"EVALSHA_RO {sha1} 0"));
+    }
+
+    [Fact]
+    public async Task A_blocked_read_times_out_or_gets_the_next_entry()
+    {
+        using var client = await shared.ConnectAsync();
+        var node = await shared.FindNodeAsync(client);
+        await shared.Proxy.ExecuteAsync("XADD events 1-1 n old");
+
+        Assert.Equal("*-1", await client.ExecuteAsync("XREAD BLOCK 1 STREAMS events $"));
+        var reading = client.ExecuteAsync("XREAD BLOCK 0 STREAMS events $");
+        await shared.WaitUntilBlockedAsync(node);
+        await shared.Proxy.ExecuteAsync("XADD events 2-1 n new");
+        Assert.Equal("*1 *2 $6 events *1 *2 $3 2-1 *2 $1 n $3 new", await reading);
+    }
+
+    [Fact]
+    public async Task A_cached_key_is_invalidated()
+    {
+        using var client = await shared.ConnectAsync();
+        await client.ExecutePipelineAsync("HELLO 3", "CLIENT TRACKING ON", "GET cached");
+        await shared.Proxy.ExecuteAsync("SET cached 1");
+
+        Assert.Equal(">2 $10 invalidate *1 $6 cached", await client.ReadReplyAsync());
+        Assert.StartsWith("-ERR The client ID", await client.ExecuteAsync("CLIENT TRACKING ON REDIRECT 987654"));
+    }
+
+    [Fact]
+    public async Task A_change_of_the_users_applies_to_the_next_request_although_the_follower_lags()
+    {
+        await using var test = await ReaderScenario.StartAsync();
+        await test.Cluster.SetLagAsync(0, 60);
+        using var client = await test.ConnectAsync();
+        for (var i = 0; i < 6; i++)
+        {
+            await test.Proxy.ExecuteAsync($"ACL SETUSER user{i} on >password ~* +get");
+            Assert.Equal(["+OK", "$-1"], await client.ExecutePipelineAsync($"AUTH user{i} password", "GET k"));
+            await test.Proxy.ExecuteAsync($"ACL SETUSER user{i} -get");
+            Assert.StartsWith("-NOPERM", await client.ExecuteAsync("GET k"));
+        }
+    }
+
+    [Fact]
+    public async Task The_leader_learns_which_keys_are_read()
+    {
+        using var client = await shared.ConnectAsync();
+        await shared.Proxy.ExecuteAsync("CONFIG SET maxmemory-policy allkeys-lfu");
+        await shared.Proxy.ExecuteAsync("SET popular 1");
+
+        await Eventually.IsTrueAsync("the key to count as popular", async () =>
+        {
+            await client.ExecutePipelineAsync([.. Enumerable.Repeat("GET popular", 300)]);
+            return await shared.Proxy.ExecuteAsync("OBJECT FREQ popular") == ":255";
+        });
+    }
+
+    [Fact]
+    public async Task A_trace_shows_what_a_read_has_waited_for()
+    {
+        var traceId = ActivityTraceId.CreateRandom();
+        var spans = new ConcurrentQueue<Activity>();
+        using var listener = new ActivityListener
+        {
+            ShouldListenTo = source => source.Name == "KvStore.Node",
+            Sample = (ref options) => options.Parent.TraceId == traceId
+                ? ActivitySamplingResult.AllDataAndRecorded
+                : ActivitySamplingResult.None,
+            ActivityStopped = spans.Enqueue,
+        };
+        ActivitySource.AddActivityListener(listener);
+        using var client = await shared.ConnectAsync();
+
+        await client.ExecutePipelineAsync($"TRACEPARENT 00-{traceId}-{ActivitySpanId.CreateRandom()}-01", "GET k");
+
+        Assert.Equal(
+            ["read index", "catch up", "GET"],
+            spans.Where(span => span.TraceId == traceId).Select(span => span.DisplayName));
+    }
+
+    [Fact]
+    public async Task A_setting_makes_the_own_port_of_a_follower_linearizable()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new() { Size = 3, Settings = { ["FOLLOWER_READS"] = "linearizable", ["WRITE_QUORUM"] = "1" } });
+        await cluster.PauseReplicationAsync("follower1");
+        await cluster.Leader.ExecuteAsync("SET k new");
+        using var client = await cluster["follower1"].ConnectRedisAsync();
+
+        Assert.StartsWith("-TRYAGAIN", await client.ExecuteAsync("GET k"));
+        Assert.Contains("role:slave", await client.ExecuteAsync("INFO"));
+        await cluster.PostAdminAsync("/admin/replication/follower1/resume");
+        Assert.Equal("$3 new", await client.ExecuteAsync("GET k"));
+    }
+}

@@ -1,0 +1,104 @@
+namespace KvStore.Tests.Proxy;
+
+/// <summary>Clients of the reader endpoint while nodes leave and return.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
+public sealed class ReaderFailoverTests : IAsyncLifetime
+{
+    private ReaderScenario Test { get; } = new();
+
+    private TestCluster Cluster => Test.Cluster;
+
+    public Task InitializeAsync() => Test.InitializeAsync();
+
+    public Task DisposeAsync() => Test.DisposeAsync();
+
+    [Theory]
+    [InlineData("stopped")]
+    [InlineData("paused")]
+    [InlineData("removed")]
+    public async Task A_blocked_reader_leaves_its_follower_with_its_state_and_misses_nothing(string fault)
+    {
+        using var writer = await Test.Proxy.ConnectRedisAsync();
+        using var client = await Test.ConnectAsync();
+        var node = await Test.FindNodeAsync(client);
+        await client.ExecuteAsync("SELECT 2");
+        var reading = client.ExecuteAsync("XREAD BLOCK 0 STREAMS events $");
+        await Test.WaitUntilBlockedAsync(node);
+
+        await (fault switch
+        {
+            "stopped" => Cluster.StopNodeAsync(node),
+            "paused" => Cluster.PauseReplicationAsync(node),
+            _ => Cluster.RemoveMemberEventuallyAsync(Cluster.Leader, node),
+        });
+        await writer.ExecutePipelineAsync("SELECT 2", "XADD events 1-1 n new");
+
+        Assert.EndsWith("$3 new", await reading);
+        await WaitForNodesAsync([client], node == "follower1" ? "follower2" : "follower1");
+    }
+
+    [Fact]
+    public async Task Readers_use_the_leader_only_until_the_followers_return()
+    {
+        using var first = await Test.ConnectAsync();
+        using var second = await Test.ConnectAsync();
+        await WaitForNodesAsync([first, second], "follower1", "follower2");
+
+        await Cluster.PauseReplicationAsync("follower1");
+        await Cluster.PauseReplicationAsync("follower2");
+        await WaitForNodesAsync([first, second], "leader", "leader");
+        await Cluster.ResumeReplicationAsync("follower1");
+        await WaitForNodesAsync([first, second], "follower1", "follower1");
+        await Cluster.ResumeReplicationAsync("follower2");
+        await WaitForNodesAsync([first, second], "follower1", "follower2");
+        await Cluster.TransferLeadershipAsync(Cluster["follower1"]);
+        await WaitForNodesAsync([first, second], "follower2", "leader");
+    }
+
+    [Fact]
+    public async Task A_client_stays_beside_the_one_that_gets_its_invalidations()
+    {
+        using var target = await Test.ConnectAsync();
+        using var client = await Test.ConnectAsync();
+        var id = (await target.ExecuteAsync("CLIENT ID"))[1..];
+        await target.ExecuteAsync("SUBSCRIBE __redis__:invalidate");
+        Assert.Equal("+OK", await client.ExecuteAsync($"CLIENT TRACKING ON REDIRECT {id}"));
+        await CheckInvalidationAsync("before");
+
+        await Cluster.StopNodeAsync(await Test.FindNodeAsync(client));
+        await CheckInvalidationAsync("after");
+
+        async Task CheckInvalidationAsync(string key)
+        {
+            Assert.Equal("$-1", await client.ExecuteAsync($"GET {key}"));
+            await Test.Proxy.ExecuteAsync($"SET {key} 1");
+
+            // A move invalidates all keys.
+            await Eventually.IsTrueAsync(
+                $"{key} to be invalidated", async () => (await target.ReadReplyAsync())!.Contains(key));
+        }
+    }
+
+    [Fact]
+    public async Task Without_a_quorum_a_read_fails()
+    {
+        await using var proxy = await Cluster.StartProxyAsync(new() { ["LEADER_TIMEOUT_MS"] = "1000" });
+        using var client = await RedisClient.ConnectAsync(proxy.ReaderPort);
+        await Cluster.StopNodeAsync("follower1");
+        await Cluster.StopNodeAsync("follower2");
+        await Cluster.Leader.WaitForHealthAsync(System.Net.HttpStatusCode.ServiceUnavailable);
+
+        Assert.StartsWith("-TRYAGAIN", await client.ExecuteAsync("GET k"));
+    }
+
+    private Task WaitForNodesAsync(RedisClient[] clients, params string[] nodes) =>
+        Eventually.IsTrueAsync($"the clients to be on {string.Join(", ", nodes)}", async () =>
+        {
+            foreach (var client in clients)
+            {
+                Assert.Equal("$-1", await client.ExecuteAsync("GET missing"));
+            }
+
+            return (await Task.WhenAll(clients.Select(Test.FindNodeAsync))).Order().SequenceEqual(nodes);
+        });
+}

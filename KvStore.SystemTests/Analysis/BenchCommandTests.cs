@@ -131,6 +131,28 @@ public sealed partial class BenchCommandTests : IDisposable
     }
 
     [Fact]
+    public async Task Every_reader_row_runs_and_neither_endpoint_returns_a_stale_value()
+    {
+        var settings = new BenchSettings
+        {
+            Readers = true,
+            Followers = 2,
+            CpuPercent = 100,
+            Connections = [2],
+            Seconds = 0.2,
+            Rounds = 1,
+            Keys = 100,
+        };
+        var (console, writer) = RecordedConsole.Create();
+
+        await new BenchCommand(console).RunAsync(settings, CancellationToken.None);
+
+        var output = writer.ToString();
+        Assert.Equal(ReaderBenchmark.Rows.Count, Regex.Count(output, "│ ratio +(│ +[0-9.]+ ){4}│"));
+        Assert.Equal(2, Regex.Count(output, "│ stale reads +(│ +0 of [1-9][0-9,]* ){2}│"));
+    }
+
+    [Fact]
     public async Task A_restarted_follower_catches_up_on_all_keys()
     {
         var settings = new BenchSettings { Alone = true, CatchUp = true, Followers = 2, Keys = 5000 };

@@ -37,6 +37,7 @@ public class OptionTests
         { "--shards takes only", new BenchSettings { Shards = true, Eviction = true } },
         { "from 1 to 100", new BenchSettings { Shards = true, CpuPercent = 0 } },
         { "needs --node-modules", new BenchSettings { Shards = true, Rows = "bullmq" } },
+        { "--readers takes only", new BenchSettings { Readers = true, Reads = true } },
         { "needs --shards", new BenchSettings { CpuPercent = 5 } },
     };
 

@@ -63,6 +63,12 @@ internal sealed class BenchCommand(IAnsiConsole console)
             return 0;
         }
 
+        if (settings.Readers)
+        {
+            await new ReaderBenchmark(console, settings).RunAsync(cancellationToken);
+            return 0;
+        }
+
         if (settings.NewMember)
         {
             await new NewMemberBenchmark(console, settings).RunAsync(cancellationToken);

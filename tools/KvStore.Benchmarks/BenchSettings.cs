@@ -31,6 +31,8 @@ internal sealed record BenchSettings : IToolSettings
 
     public bool Shards { get; init; }
 
+    public bool Readers { get; init; }
+
     public bool Move { get; init; }
 
     public bool SlowDisk { get; init; }
@@ -43,7 +45,8 @@ internal sealed record BenchSettings : IToolSettings
 
     public int[] Connections
     {
-        get => _connections ?? (Workloads || Eviction || Shards ? [50] : LargeData || Move ? [4] : [1, 50, 200]);
+        get => _connections
+            ?? (Workloads || Eviction || Shards || Readers ? [50] : LargeData || Move ? [4] : [1, 50, 200]);
         init => _connections = value;
     }
 
@@ -55,7 +58,7 @@ internal sealed record BenchSettings : IToolSettings
 
     public int Rounds
     {
-        get => _rounds ?? (Workloads || LargeData || Eviction || Shards ? 3 : Failover ? 20 : 5);
+        get => _rounds ?? (Workloads || LargeData || Eviction || Shards || Readers ? 3 : Failover ? 20 : 5);
         init => _rounds = value;
     }
 
@@ -130,6 +133,12 @@ internal sealed record BenchSettings : IToolSettings
             + "Linux and root. Defaults: 50 connections and 2 followers for each shard, and 3 rounds.",
             (settings, value) => settings with { Shards = value })
         .Add<bool>(
+            "--readers",
+            "Measure the reader endpoint alongside the primary endpoint, and a Redis primary and its replicas. Needs "
+            + "Linux, and root for the CPU limit. Defaults: 50 connections for each node that answers, and 3 rounds "
+            + $"of each of the --rows {string.Join(',', ReaderBenchmark.Rows)}.",
+            (settings, value) => settings with { Readers = value })
+        .Add<bool>(
             "--move",
             "Measure a move of slots alongside a new follower, and what clients notice of it. Defaults: 2000000 keys "
             + "of 500 bytes, and 4 connections and 2 followers for each shard.",
@@ -148,7 +157,7 @@ internal sealed record BenchSettings : IToolSettings
             (settings, value) => settings with { Failover = value })
         .Add<int>(
             "--cpu-percent PERCENT",
-            "With --shards: the limit of each server process, as a percentage of one core. Default: 5.",
+            "With --shards or --readers: the limit of each server process, as a percentage of one core. Default: 5.",
             (settings, value) => settings with { CpuPercent = value })
         .Add<bool>(
             "--alone",
@@ -191,7 +200,7 @@ internal sealed record BenchSettings : IToolSettings
             "--rows NAMES",
             "With --workloads: the workloads to run, such as get,zrank,ycsb-a. With --large-data: the data sets, such "
             + "as strings,hashes. With --eviction: hit-rates,writes. With --shards: set,hset,bullmq. With "
-            + "--slow-disk or --failover: the faults. Default: all.",
+            + "--readers: the measurements. With --slow-disk or --failover: the faults. Default: all.",
             (settings, value) => settings with { Rows = value })
         .Add<string>(
             "--systems NAMES",
@@ -262,13 +271,14 @@ internal sealed record BenchSettings : IToolSettings
             && !Directory.Exists(Path.Combine(path, "bullmq")) =>
             "--node-modules must be a directory that contains bullmq. Create it with: npm install bullmq ioredis",
         { Workloads: false } when Direct || WaitAof => "--direct and --waitaof need --workloads.",
+        { Readers: true } => FindReadersError(),
         { Failover: true } => FindFailoverError(),
         { SlowDisk: true } => FindSlowDiskError(),
         { Move: true }
             when Shards || Workloads || LargeData || Eviction || NewMember || Reads || CatchUp || Followers > 3 =>
             "--move takes only --keys, --value-bytes, --connections and at most 3 --followers.",
         { Shards: true } => FindShardsError(),
-        _ when _cpuPercent is not null => "--cpu-percent needs --shards.",
+        _ when _cpuPercent is not null => "--cpu-percent needs --shards or --readers.",
         { Eviction: true } => FindEvictionError(),
         { LargeData: true } => FindLargeDataError(),
         { Workloads: true } => FindWorkloadsError(),
@@ -319,6 +329,20 @@ internal sealed record BenchSettings : IToolSettings
         { NodeModules: null, Rows: not null } when IsSelected(ShardBenchmark.BullMq) => "BullMQ needs --node-modules.",
         _ when !OperatingSystem.IsLinux() => "--shards needs Linux, whose control groups limit the CPU time.",
         _ => FindUnknownName("--rows", Rows, ShardBenchmark.Rows),
+    };
+
+    private string? FindReadersError() => this switch
+    {
+        _ when Workloads || LargeData || Eviction || NewMember || Shards || Move || Reads || CatchUp || SlowDisk
+            || Failover || Connections.Length > 1
+            || (Plot ?? Systems ?? Baseline ?? NodeModules) is not null || CacheSizeMb is not null =>
+            "--readers takes only --cpu-percent, --rows, --keys, --value-bytes, --followers, --rounds, --seconds, "
+            + "--alone and one --connections.",
+        { CpuPercent: < 1 or > 100 } => "--cpu-percent must be from 1 to 100.",
+        _ when !OperatingSystem.IsLinux() => "--readers needs Linux, whose control groups limit the CPU time.",
+        _ when ReaderBenchmark.LoadRows.Any(IsSelected) && !Environment.IsPrivilegedProcess =>
+            $"The CPU limit of --readers needs root. Or use --rows {string.Join(',', ReaderBenchmark.LoneRows)}.",
+        _ => FindUnknownName("--rows", Rows, ReaderBenchmark.Rows),
     };
 
     private string? FindEvictionError() => this switch

@@ -19,4 +19,7 @@ internal sealed record BenchTarget(string Name, LocalCluster Cluster, IPEndPoint
         : this(name, cluster, cluster.Nodes[0], () => protocol)
     {
     }
+
+    /// <summary>The endpoints over which reads are spread; null to send them to <see cref="Server"/>.</summary>
+    public IReadOnlyList<IPEndPoint>? Readers { get; init; }
 }

@@ -4,7 +4,9 @@ using StackExchange.Redis;
 namespace KvStore.Benchmarks;
 
 /// <summary>An application that caches aside: it reads a key, and writes it after a miss.</summary>
-internal sealed class CacheClient(IConnectionMultiplexer redis, int keyCount, int valueBytes) : IDisposable
+/// <param name="replica">The connection for all reads of keys; null to read where it writes.</param>
+internal sealed class CacheClient(
+    IConnectionMultiplexer redis, IConnectionMultiplexer? replica, int keyCount, int valueBytes) : IDisposable
 {
     /// <summary>
     /// The rate at which every store is asked. Redis measures recency in whole seconds, so at its full speed it would
@@ -24,8 +26,14 @@ internal sealed class CacheClient(IConnectionMultiplexer redis, int keyCount, in
 
     private IDatabase Database => redis.GetDatabase();
 
-    public static async Task<CacheClient> ConnectAsync(IPEndPoint server, int keyCount, int valueBytes) => new(
-        await ConnectionMultiplexer.ConnectAsync($"{server},allowAdmin=true,asyncTimeout=60000"), keyCount, valueBytes);
+    public static async Task<CacheClient> ConnectAsync(
+        IPEndPoint server, IPEndPoint? reader, int keyCount, int valueBytes)
+    {
+        return new(await OpenAsync(server), reader is null ? null : await OpenAsync(reader), keyCount, valueBytes);
+
+        static Task<ConnectionMultiplexer> OpenAsync(IPEndPoint endPoint) =>
+            ConnectionMultiplexer.ConnectAsync($"{endPoint},allowAdmin=true,asyncTimeout=60000");
+    }
 
     /// <summary>Fills the cache with the given number of keys, and makes their size its limit.</summary>
     public async Task LimitAsync(int keptCount, string policy)
@@ -66,13 +74,20 @@ internal sealed class CacheClient(IConnectionMultiplexer redis, int keyCount, in
         return 100.0 * hitCount / requestCount;
     }
 
-    public void Dispose() => redis.Dispose();
+    public void Dispose()
+    {
+        redis.Dispose();
+        replica?.Dispose();
+    }
 
     private static string GetKey(int number) => $"key:{number:D10}";
 
     private async Task<bool> ReadAsync(int number)
     {
-        if (!(await Database.StringGetAsync(GetKey(number))).IsNull)
+        var value = replica is null
+            ? await Database.StringGetAsync(GetKey(number))
+            : await replica.GetDatabase().StringGetAsync(GetKey(number), CommandFlags.DemandReplica);
+        if (!value.IsNull)
         {
             return true;
         }

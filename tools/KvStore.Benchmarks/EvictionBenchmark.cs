@@ -1,3 +1,4 @@
+using System.Net;
 using KvStore.Analysis.Common;
 using KvStore.Benchmarks.Stores;
 using KvStore.Client;
@@ -70,27 +71,45 @@ internal sealed class EvictionBenchmark(IAnsiConsole console, BenchSettings sett
             using var server = new RedisReplicationGroup(RedisProgram, redisName, followers: 0) { Options = [] };
             await server.StartAsync(cancellationToken);
             var (keptCount, cells) = await MeasureHitsAsync(
-                server, policy, settings.Keys / KeysPerKeptKey, leaderId: null, cancellationToken);
+                server, reader: null, policy, settings.Keys / KeysPerKeptKey, leaderId: null, cancellationToken);
             table.AddRow([$"{redisName}, {policy}", .. cells]);
 
-            using var cluster = CreateCluster();
-            using var proxy = new KvStoreProxy(cluster);
-            await cluster.StartAsync(cancellationToken);
-            await proxy.StartAsync(cancellationToken);
-            (_, cells) = await MeasureHitsAsync(proxy, policy, keptCount, cluster.Processes[0].Id, cancellationToken);
+            cells = await MeasureKvStoreHitsAsync(policy, keptCount, usesReaderEndpoint: false, cancellationToken);
             table.AddRow([$"KvStore, {policy}", .. cells]);
+            cells = await MeasureKvStoreHitsAsync(policy, keptCount, usesReaderEndpoint: true, cancellationToken);
+            table.AddRow([$"KvStore, {policy}, reader endpoint", .. cells]);
         }
 
         console.Write(table);
     }
 
+    private async Task<string[]> MeasureKvStoreHitsAsync(
+        string policy, int keptCount, bool usesReaderEndpoint, CancellationToken cancellationToken)
+    {
+        using var cluster = CreateCluster();
+        using var proxy = new KvStoreProxy(cluster);
+        await cluster.StartAsync(cancellationToken);
+        await proxy.StartAsync(cancellationToken);
+        await proxy.WaitForReadersAsync(cancellationToken);
+        var reader = usesReaderEndpoint ? proxy.ReaderEndPoint : null;
+        var leaderId = cluster.Processes[0].Id;
+        return (await MeasureHitsAsync(proxy, reader, policy, keptCount, leaderId, cancellationToken)).Cells;
+    }
+
+    /// <param name="reader">Where the keys are read; null for where they are written.</param>
     /// <param name="leaderId">The process to kill for the last column; null for none.</param>
     private async Task<(int KeptCount, string[] Cells)> MeasureHitsAsync(
-        LocalCluster store, string policy, int keptCount, int? leaderId, CancellationToken cancellationToken)
+        LocalCluster store,
+        IPEndPoint? reader,
+        string policy,
+        int keptCount,
+        int? leaderId,
+        CancellationToken cancellationToken)
     {
         var nominalCount = settings.Keys / KeysPerKeptKey;
         var requestCount = RequestsPerKeptKey * nominalCount;
-        using var client = await CacheClient.ConnectAsync(store.RedisEndPoint, settings.Keys, settings.ValueBytes);
+        using var client = await CacheClient.ConnectAsync(
+            store.RedisEndPoint, reader, settings.Keys, settings.ValueBytes);
         await client.LimitAsync(keptCount, policy);
         await client.RunAsync(requestCount, scannedKeys: 0, cancellationToken);
         var steady = await client.RunAsync(requestCount, scannedKeys: 0, cancellationToken);

@@ -3,6 +3,9 @@ namespace KvStore.Benchmarks;
 /// <summary>Formats a connection's requests and recognizes their responses, without doing any I/O.</summary>
 internal interface IProtocol
 {
+    /// <summary>Whether a replica can answer the request that was formatted last.</summary>
+    bool IsReadOnly => false;
+
     /// <summary>Formats the request for a key. The bytes are valid until the next call.</summary>
     ReadOnlySpan<byte> FormatRequest(int key);
 

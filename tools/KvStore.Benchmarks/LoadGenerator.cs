@@ -16,6 +16,12 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
     /// <summary>Whether no request is sent after an unsuccessful response.</summary>
     public bool StopsOnError { get; init; }
 
+    /// <summary>
+    /// The endpoints over which the connections are spread, in place of the server. A client that reads elsewhere
+    /// opens a second connection for its writes, and still has one request in flight.
+    /// </summary>
+    public IReadOnlyList<IPEndPoint>? Readers { get; init; }
+
     /// <summary>The clock of the duration and the latencies.</summary>
     public TimeProvider Time { get; init; } = TimeProvider.System;
 
@@ -42,23 +48,29 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
         CancellationToken cancellationToken)
     {
         using var remainingKeys = keys.GetEnumerator();
-        var connections = Enumerable.Range(0, connectionCount)
-            .Select(_ => new Connection(createProtocol()) { NoDelay = true })
-            .ToList();
+        var readers = Readers ?? [server];
+        List<Connection> connections = [];
         long start;
         var countInTime = 0;
         try
         {
-            connections.ForEach(connection => connection.Connect(server));
+            var opened = Enumerable.Range(0, connectionCount)
+                .Select(index => Open(readers[index % readers.Count], createProtocol(), twin: null))
+                .ToList();
             start = Time.GetTimestamp();
-            var inFlight = connections.FindAll(TrySendRequest);
+            var inFlight = opened.Select(SendRequest).OfType<Connection>().ToList();
             while (inFlight.Count > 0)
             {
                 foreach (var connection in WaitForReadable(inFlight))
                 {
-                    if (TryReceiveResponse(connection) && !TrySendRequest(connection))
+                    var awaited = TryReceiveResponse(connection) ? SendRequest(connection) : connection;
+                    if (awaited is null)
                     {
                         inFlight.Remove(connection);
+                    }
+                    else if (awaited != connection)
+                    {
+                        inFlight[inFlight.IndexOf(connection)] = awaited;
                     }
                 }
             }
@@ -73,20 +85,43 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
             connections.ForEach(connection => connection.Dispose());
         }
 
-        bool TrySendRequest(Connection connection)
+        Connection Open(IPEndPoint endPoint, IProtocol protocol, Connection? twin)
+        {
+            var connection = new Connection(protocol) { NoDelay = true, CanWrite = endPoint.Equals(server) };
+            connections.Add(connection);
+            connection.Twin = twin;
+            connection.Connect(endPoint);
+            return connection;
+        }
+
+        // Returns the connection on which the response will arrive, or null if the client has finished.
+        Connection? SendRequest(Connection connection)
         {
             // Every connection sends at least one request, however short the duration is.
             var isFinished = connection.SendTimestamp != 0 && Time.GetElapsedTime(start) >= duration;
             isFinished |= StopsOnError && Errors > 0;
             if (isFinished || cancellationToken.IsCancellationRequested || !remainingKeys.MoveNext())
             {
-                return false;
+                return null;
             }
 
             countInTime = LatenciesMs.Count;
-            connection.SendTimestamp = Time.GetTimestamp();
-            connection.Send(connection.Protocol.FormatRequest(remainingKeys.Current));
-            return true;
+            var timestamp = Time.GetTimestamp();
+            var request = connection.Protocol.FormatRequest(remainingKeys.Current);
+            var sender = connection;
+            if (connection is { CanWrite: false, Protocol.IsReadOnly: false })
+            {
+                connection.Twin ??= Open(server, connection.Protocol, twin: connection);
+                sender = connection.Twin;
+            }
+            else if (connection is { CanWrite: true, Twin: { } reader, Protocol.IsReadOnly: true })
+            {
+                sender = reader;
+            }
+
+            sender.SendTimestamp = timestamp;
+            sender.Send(request);
+            return sender;
         }
     }
 
@@ -145,5 +180,7 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
         public byte[] Buffer = new byte[16 << 10];
         public int BytesReceived;
         public long SendTimestamp;
+        public bool CanWrite;
+        public Connection? Twin; // The same client's other connection.
     }
 }

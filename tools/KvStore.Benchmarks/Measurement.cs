@@ -42,7 +42,7 @@ internal sealed record Measurement(long Requests, double Throughput, double Medi
         CancellationToken cancellationToken,
         bool stopsOnError = false)
     {
-        var load = new LoadGenerator(target.CreateProtocol) { StopsOnError = stopsOnError };
+        var load = new LoadGenerator(target.CreateProtocol) { StopsOnError = stopsOnError, Readers = target.Readers };
         var usageBefore = ResourceUsage.Read(target.Cluster);
         var cpuBefore = Environment.CpuUsage.TotalTime;
         try

@@ -18,6 +18,8 @@ internal sealed class RedisProtocol(Action<RequestWriter, int> writeRequest, Rep
     private bool _hasFailed;
     private bool _hasWait;
 
+    public bool IsReadOnly => !_request.HasWrite;
+
     /// <summary>Returns a factory of connections that send <c>GET</c>.</summary>
     public static Func<IProtocol> CreateRead() =>
         CreateFactory((request, key) => request.Command("GET", 1).Name("key", key), wait: null, seed: 1);

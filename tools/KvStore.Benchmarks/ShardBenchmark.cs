@@ -75,14 +75,6 @@ internal sealed class ShardBenchmark(IAnsiConsole console, BenchSettings setting
         }
     }
 
-    // The time that all cores together have been busy, and their total time, in ticks.
-    private static (double Busy, double Total) ReadMachineTime()
-    {
-        var fields = File.ReadLines("/proc/stat").First().Split(' ', StringSplitOptions.RemoveEmptyEntries)[1..9];
-        var ticks = Array.ConvertAll(fields, text => double.Parse(text, CultureInfo.InvariantCulture));
-        return (ticks.Sum() - ticks[3] - ticks[4], ticks.Sum()); // Those two are "idle" and "iowait" in proc(5).
-    }
-
     private IEnumerable<ShardedSystem> CreateSystems()
     {
         yield return CreateKvStore("KvStore without shards", shardCount: 1);
@@ -123,9 +115,9 @@ internal sealed class ShardBenchmark(IAnsiConsole console, BenchSettings setting
         var system = cell.System;
         var processes = system.Clusters.SelectMany(cluster => cluster.Processes).ToList();
         var cpuBeforeUs = processes.ConvertAll(process => process.GetCpuTimeUs());
-        var machineBefore = ReadMachineTime();
+        var machineBefore = MachineTime.Read();
         var results = await Task.WhenAll(system.EndPoints.Zip(HashTags, LoadAsync));
-        var machine = ReadMachineTime();
+        var machine = MachineTime.Read();
         var busiestUs = processes.Zip(cpuBeforeUs, (process, before) => process.GetCpuTimeUs() - before).Max();
         if (results.Select(result => result.FirstError).FirstOrDefault(error => error is not null) is { } error)
         {
@@ -137,7 +129,7 @@ internal sealed class ShardBenchmark(IAnsiConsole console, BenchSettings setting
         return new Round(
             results.Sum(result => result.Requests) / seconds,
             100 * TimeSpan.FromMicroseconds(busiestUs).TotalSeconds / seconds,
-            100 * (machine.Busy - machineBefore.Busy) / (machine.Total - machineBefore.Total));
+            machine.GetBusyPercentSince(machineBefore));
 
         Task<Measurement> LoadAsync(IPEndPoint endPoint, string hashTag)
         {

@@ -66,19 +66,24 @@ public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string nam
     public Task RemoveAsync(IPEndPoint node, CancellationToken cancellationToken) =>
         Client.RemoveMemberAsync(LeaderUrl, GetSpareId(node), cancellationToken);
 
-    public override async Task<double?> GetAllocatedBytesAsync(IPEndPoint node, CancellationToken cancellationToken)
+    /// <summary>Returns the metrics of a node or a proxy, in Prometheus's text format.</summary>
+    /// <exception cref="AnalysisException">The request failed.</exception>
+    public async Task<string> GetMetricsAsync(IPEndPoint node, CancellationToken cancellationToken)
     {
-        string metrics;
         try
         {
-            metrics = await MetricsClient.GetStringAsync(new Uri(GetUrl(node), "metrics"), cancellationToken);
+            return await MetricsClient.GetStringAsync(new Uri(GetUrl(node), "metrics"), cancellationToken);
         }
         catch (Exception e)
             when (e is HttpRequestException or TaskCanceledException && !cancellationToken.IsCancellationRequested)
         {
             throw new AnalysisException($"The metrics of {Name} at {node} cannot be read: {e.Message}", e);
         }
+    }
 
+    public override async Task<double?> GetAllocatedBytesAsync(IPEndPoint node, CancellationToken cancellationToken)
+    {
+        var metrics = await GetMetricsAsync(node, cancellationToken);
         var sample = Regex.Match(metrics, @"(?m)^dotnet_gc_heap_total_allocated\w*(?:\{.*\})? (\S+)");
         return sample.Success ? double.Parse(sample.Groups[1].Value, CultureInfo.InvariantCulture) : null;
     }

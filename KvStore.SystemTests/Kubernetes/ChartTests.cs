@@ -52,12 +52,14 @@ public sealed class ChartTests
             }
         }
 
-        foreach (var service in chart.GetAll<V1Service>().Select(service => service.Spec))
+        foreach (var (name, service) in chart.GetAll<V1Service>().Select(each => (each.Metadata.Name, each.Spec)))
         {
             var pod = service.Selector.ContainsKey("statefulset.kubernetes.io/pod-name")
                 ? chart.Nodes.Spec.Template
                 : chart.Pods.Single(pod => service.Selector.All(pod.Metadata.Labels.Contains));
-            var ports = pod.Spec.Containers.Single().Ports.Select(port => port.ContainerPort);
+            var ports = pod.Spec.Containers.Single().Ports
+                .Where(port => name != "shop-kvstore-reader" || port.Name == "reader")
+                .Select(port => port.ContainerPort);
             Assert.Equal(ports, service.Ports.Select(port => port.Port));
         }
     }
@@ -120,8 +122,9 @@ public sealed class ChartTests
         var proxy = chart.Get<V1Deployment>("shop-kvstore-primary").Spec.Template;
 
         var options = NodeOptions.Read(Configure(chart.Nodes.Spec.Template));
-        ProxyOptions.Read(Configure(proxy));
+        var proxyOptions = ProxyOptions.Read(Configure(proxy));
 
+        Assert.Equal(chart.Get<V1Service>("shop-kvstore-reader").Spec.Ports.Single().Port, proxyOptions.ReaderPort);
         Assert.Equal(replicas, options.Nodes.Count);
         Assert.Equal(writeQuorum, options.WriteQuorum);
         Assert.Equal(0, options.MaxDelayMs);
@@ -197,6 +200,7 @@ public sealed class ChartTests
         [
             .. nodes.Select(node => new Uri(node.Split('=')[1]).Host),
             "shop-kvstore-primary", "shop-kvstore-primary.data", "shop-kvstore-primary.data.svc",
+            "shop-kvstore-reader", "shop-kvstore-reader.data.svc",
             "shop-kvstore-read.data.svc.cluster.local", "shop-kvstore-web.data.svc", "localhost", "kv.example.com",
         ];
         Assert.All(hosts, host => Assert.True(certificate.MatchesHostname(host)));
@@ -256,6 +260,7 @@ public sealed class ChartTests
             var variables = chart.GetEnvironment(pod.Containers[0], "pod");
             var options = ShardOptions.Read(new(variables.GetValueOrDefault))!;
             Assert.Equal($"shard{index + 1}", options.Name);
+            Assert.Equal($"{options.Shards[index].Host}:6391", variables["READER_ADDRESS"]);
             Assert.All(options.Shards, shard => Assert.Contains(shard.Host.Split('.')[0], services));
             Assert.Contains($"/backups/{options.Name}", pod.InitContainers[0].Args);
         }

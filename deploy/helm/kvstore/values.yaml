@@ -108,7 +108,7 @@ restore:
   # The path of a snapshot file on a mounted volume, to restore in place of a backup.
   snapshotFile: ""
 
-# The proxies behind the primary Service, which always reaches the leader.
+# The proxies behind the primary Service, which always reaches the leader, and behind the reader Service.
 primary:
   replicas: 3
   # The default is image.tag.

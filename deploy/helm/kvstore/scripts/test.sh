@@ -1,4 +1,4 @@
-# Checks that all nodes are healthy, writes a key through the first address, and reads it through the second.
+# Checks that all nodes are healthy, writes a key through the first address, and reads it through the others.
 # The key expires after a minute. Its hash tag puts it on the first shard, if there are several.
 # shellcheck shell=bash
 set -euo pipefail
@@ -36,5 +36,7 @@ expect leader kvstore status
 echo "All nodes are healthy."
 expect $'+OK\r\n+OK\r\n+OK' redis "$1" "SET kvstore:helm-test{demo} $value EX 60"
 echo "Wrote a key through $1."
-expect "$value" redis "$2" "GET kvstore:helm-test{demo}"
-echo "Read it through $2."
+for address in "${@:2}"; do
+  expect "$value" redis "$address" "GET kvstore:helm-test{demo}"
+  echo "Read it through $address."
+done

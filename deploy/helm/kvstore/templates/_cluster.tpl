@@ -46,7 +46,7 @@
 {{/* Those of one shard, each followed by a space. They include the nodes that may be added later. */}}
 {{- define "kvstore.shardHosts" -}}
 {{- $fullname := include "kvstore.fullname" . -}}
-{{- $services := list (include "kvstore.primaryName" .) (printf "%s-read" $fullname) -}}
+{{- $services := list (include "kvstore.primaryName" .) (printf "%s-read" $fullname) (printf "%s-reader" $fullname) -}}
 {{- if and .Values.web.enabled (not (include "kvstore.shardSuffix" .)) -}}
   {{- $services = append $services (printf "%s-web" $fullname) -}}
 {{- end -}}

@@ -25,6 +25,8 @@ env:
   - {name: SHARD, value: {{ .Shard }}}
   - name: SHARDS
     valueFrom: {configMapKeyRef: {name: {{ include "kvstore.fullname" . }}, key: shard-addresses}}
+  {{- /* Cluster clients connect to every replica, and tls.existingSecret may lack the name of the reader Service. */}}
+  - {name: READER_ADDRESS, value: "{{ include "kvstore.primaryName" . }}.{{ .Release.Namespace }}.svc:6391"}
   {{- end }}
   - {name: PREFERRED_LEADER, value: none}
   - {name: MAX_DELAY_MS, value: "0"}

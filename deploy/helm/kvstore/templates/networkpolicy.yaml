@@ -23,4 +23,5 @@ spec:
       ports:
         - {port: http}
         - {port: redis}
+        - {port: reader}
 {{- end }}

@@ -4,6 +4,7 @@
 {{- $scheme := include "kvstore.scheme" . }}
 {{- $primary := .Values.primary }}
 # Stateless proxies that relay Redis connections and HTTP requests to whichever node is the leader.
+# They also serve the reader endpoint.
 apiVersion: apps/v1
 kind: {{ ternary "DaemonSet" "Deployment" $primary.onEveryMachine }}
 metadata:
@@ -39,6 +40,7 @@ spec:
           ports:
             - {name: http, containerPort: 8090}
             - {name: redis, containerPort: 6390}
+            - {name: reader, containerPort: 6391}
           env:
             {{- include "kvstore.env" . | nindent 12 }}
             {{- with .Shard }}
@@ -92,6 +94,20 @@ spec:
   ports:
     - {name: http, port: 8090}
     - {name: redis, port: 6390}
+    - {name: reader, port: 6391}
+---
+# The reader endpoint alone: reads that followers answer, and that are never stale.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "kvstore.fullname" . }}-reader
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "kvstore.labels" (list . "reader") | nindent 4 }}
+spec:
+  internalTrafficPolicy: {{ ternary "Local" "Cluster" $primary.onEveryMachine }}
+  selector: {{- include "kvstore.selector" (list . "primary") | nindent 4 }}
+  ports:
+    - {name: reader, port: 6391}
 {{- if and .Values.podDisruptionBudget.enabled (not $primary.onEveryMachine) }}
 ---
 apiVersion: policy/v1

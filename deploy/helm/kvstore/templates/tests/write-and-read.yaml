@@ -22,6 +22,7 @@ spec:
       args:
         - {{ include "kvstore.primaryName" . }}.{{ .Release.Namespace }}.svc:6390
         - {{ include "kvstore.fullname" . }}-read.{{ .Release.Namespace }}.svc:6379
+        - {{ include "kvstore.primaryName" . }}.{{ .Release.Namespace }}.svc:6391
       env: {{- include "kvstore.env" . | nindent 8 }}
       resources: {{- include "kvstore.toolResources" . | nindent 8 }}
       volumeMounts: {{- include "kvstore.volumeMounts" . | nindent 8 }}

@@ -64,6 +64,7 @@ services:
       PUBLIC_URL: https://localhost:${WEB_PORT:-8010}
       PRIMARY_URL: https://localhost:${PRIMARY_PORT:-8090}
       PRIMARY_REDIS_URL: rediss://localhost:${PRIMARY_REDIS_PORT:-6390}
+      READER_URL: rediss://localhost:${PRIMARY_READER_PORT:-6391}
       ASPNETCORE_URLS: https://*:8010
       HTTP_PORTS: ""
       TLS_CA_CERT_FILE: /run/secrets/ca.crt

@@ -14,6 +14,7 @@ x-node-environment: &node-environment
   MAX_DELAY_MS: ${MAX_DELAY_MS:-1000}
   WRITE_QUORUM: ${WRITE_QUORUM:-}
   WRITE_TIMEOUT_MS: ${WRITE_TIMEOUT_MS:-5000}
+  FOLLOWER_READS: ${FOLLOWER_READS:-stale}
   ALLOW_FLUSH: ${ALLOW_FLUSH:-true}
   ALLOW_SHORT_SECRET: ${ALLOW_SHORT_SECRET:-false}
   ALLOWED_HOSTS: ${ALLOWED_HOSTS:-}
@@ -171,6 +172,7 @@ services:
       CLUSTER_SECRET_FILE: /secret/cluster-secret
       ASPNETCORE_FORWARDEDHEADERS_ENABLED: "true"
       REDIS_PORT: "6390"
+      READER_PORT: "6391"
       ALLOWED_HOSTS: ${ALLOWED_HOSTS:-}
       CLIENT_MEMORY_MB: ${CLIENT_MEMORY_MB:-}
       TRACE_KEYS: ${TRACE_KEYS:-true}
@@ -179,6 +181,7 @@ services:
     ports:
     - ${BIND_ADDRESS:-127.0.0.1}:${PRIMARY_PORT:-8090}:8090
     - ${BIND_ADDRESS:-127.0.0.1}:${PRIMARY_REDIS_PORT:-6390}:6390
+    - ${BIND_ADDRESS:-127.0.0.1}:${PRIMARY_READER_PORT:-6391}:6391
     volumes:
     - cluster-secret:/secret
     healthcheck:
@@ -226,6 +229,7 @@ services:
       PUBLIC_URL: http://localhost:${WEB_PORT:-8010}
       PRIMARY_URL: http://localhost:${PRIMARY_PORT:-8090}
       PRIMARY_REDIS_URL: redis://localhost:${PRIMARY_REDIS_PORT:-6390}
+      READER_URL: redis://localhost:${PRIMARY_READER_PORT:-6391}
       REDIS_PASSWORD: ${REDIS_PASSWORD:-}
     ports:
     - ${BIND_ADDRESS:-127.0.0.1}:${WEB_PORT:-8010}:8010

@@ -66,7 +66,7 @@ eventually() {
 # Succeeds if nothing listens on the AppHost's ports.
 ports_free() {
   local port
-  for port in {8000..8005} {6380..6385} 6390 8090 8010 18888; do
+  for port in {8000..8005} {6380..6385} 6390 6391 8090 8010 18888; do
     ! (exec 3<>"/dev/tcp/localhost/$port") 2>/dev/null || return 1
   done
 }

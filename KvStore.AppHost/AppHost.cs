@@ -1,6 +1,7 @@
 // Runs a six-node cluster, in which each node is a process with its own data directory. The leader replicates every
 // write to the five followers, and responds once it and `write-quorum` followers have persisted the write. The node
 // named `leader` is the preferred leader, and `primary` is a proxy that relays clients to whichever node leads.
+// Its second Redis port, the reader endpoint, spreads clients over the followers.
 //
 // To override a setting:
 //   dotnet run --project KvStore.AppHost -- --Parameters:write-quorum=2 --Parameters:max-delay-ms=50
@@ -28,6 +29,7 @@ var kvstore = builder.AddKvStore("kvstore", redisPassword, prefix: "")
     .WithEnvironment("MIN_DELAY_MS", builder.AddSetting("min-delay-ms", 0))
     .WithEnvironment("MAX_DELAY_MS", builder.AddSetting("max-delay-ms", 1000))
     .WithEnvironment("WRITE_TIMEOUT_MS", builder.AddSetting("write-timeout-ms", 5000))
+    .WithEnvironment("FOLLOWER_READS", builder.AddSetting("follower-reads", "stale"))
     .WithEnvironment("ALLOW_FLUSH", builder.AddSetting("allow-flush", "true"))
     .WithEnvironment("ALLOW_SHORT_SECRET", builder.AddSetting("allow-short-secret", "false"))
     .WithEnvironment("ALLOWED_HOSTS", allowedHosts)
@@ -48,7 +50,8 @@ if (builder.ExecutionContext.IsRunMode)
     kvstore.WithDataBindMount(builder.Configuration["Data:Path"] ?? defaultPath);
 }
 
-kvstore.WithFixedPorts(primaryPorts: (Http: 8090, Redis: 6390), nodePorts: (Http: 8000, Redis: 6380), pagePort: 8010);
+kvstore.WithFixedPorts(
+    primaryPorts: (Http: 8090, Redis: 6390, Reader: 6391), nodePorts: (Http: 8000, Redis: 6380), pagePort: 8010);
 
 if (builder.ExecutionContext.IsRunMode && builder.Configuration.GetValue<bool>("DebugNodes"))
 {

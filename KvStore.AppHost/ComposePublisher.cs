@@ -68,6 +68,7 @@ internal static class ComposePublisher
             {
                 var shards = string.Join(',', cluster.Shards.Select(DescribeShard));
                 SetVariable(node, "SHARDS", shards); // Compose 1 cannot nest the ports in another variable.
+                SetVariable(node, "READER_ADDRESS", $"localhost:{GetPort(node.Cluster.ReaderEndpoint)}");
             }
         }
 
@@ -75,6 +76,7 @@ internal static class ComposePublisher
         SetVariable(cluster.Page, "PUBLIC_URL", GetUrl(cluster.Page.HttpEndpoint));
         SetVariable(cluster.Page, "PRIMARY_URL", GetUrl(cluster.HttpEndpoint));
         SetVariable(cluster.Page, "PRIMARY_REDIS_URL", GetUrl(cluster.PrimaryEndpoint));
+        SetVariable(cluster.Page, "READER_URL", GetUrl(cluster.ReaderEndpoint));
         SetVariable(cluster.Page, "REDIS_PASSWORD", "${REDIS_PASSWORD:-}");
 
         // Clients on the host use the mapped ports, and the other shards the service's own.

@@ -22,7 +22,7 @@ internal static class RepositoryComposeFiles
 
     private static readonly string[] TlsFiles = ["ca.crt", "tls.crt", "tls.key"];
     private static readonly string[] UrlVariables =
-        ["NODES", "SHARDS", "PUBLIC_URL", "PRIMARY_URL", "PRIMARY_REDIS_URL"];
+        ["NODES", "SHARDS", "PUBLIC_URL", "PRIMARY_URL", "PRIMARY_REDIS_URL", "READER_URL"];
 
     /// <summary>Returns the texts of the Compose file, and of the overlay that adds TLS to it.</summary>
     public static async Task<(string File, string TlsOverlay)> GenerateAsync(PipelineStepContext context)

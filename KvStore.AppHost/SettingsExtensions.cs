@@ -17,12 +17,12 @@ internal static class SettingsExtensions
     }
 
     /// <summary>
-    /// Assigns consecutive ports to the nodes, and fixed ports to the primary endpoint and the cluster page. Those of
+    /// Assigns consecutive ports to the nodes, and fixed ports to the proxy and the cluster page. Those of
     /// each further shard are 100 higher. Does nothing under <c>Aspire.Hosting.Testing</c>, which randomizes ports.
     /// </summary>
     public static IResourceBuilder<KvStoreResource> WithFixedPorts(
         this IResourceBuilder<KvStoreResource> cluster,
-        (int Http, int Redis) primaryPorts,
+        (int Http, int Redis, int Reader) primaryPorts,
         (int Http, int Redis) nodePorts,
         int pagePort)
     {
@@ -42,6 +42,7 @@ internal static class SettingsExtensions
 
             Expose(shard.HttpEndpoint, primaryPorts.Http + offset);
             Expose(shard.PrimaryEndpoint, primaryPorts.Redis + offset);
+            Expose(shard.ReaderEndpoint, primaryPorts.Reader + offset);
         }
 
         Expose(cluster.Resource.Page.HttpEndpoint, pagePort);

@@ -51,6 +51,8 @@ VOLUME /data
 WORKDIR /
 USER $APP_UID
 COPY --from=build /app /app
-EXPOSE 8080 6379
+
+# A node listens on the first two ports, and a proxy on the others.
+EXPOSE 8080 6379 8090 6390 6391
 HEALTHCHECK --interval=5s --timeout=10s --start-period=120s CMD ["dotnet", "/app/KvStore.Node.dll", "--health-check"]
 ENTRYPOINT ["dotnet", "/app/KvStore.Node.dll"]

@@ -36,6 +36,22 @@ public sealed class ReadyMessageTests
     }
 
     [Theory]
+    [InlineData(false, "db:6390,db:6391,ssl=true,")]
+    [InlineData(true, "db:6390,ssl=true,")]
+    public void The_connection_string_lists_the_reader_endpoint_unless_shards_do(bool isSharded, string expected)
+    {
+        var message = new ReadyMessage("rediss://db:6390", "http://db", "http://page", DashboardLink: null, Lag: null)
+        {
+            ReaderUrl = "rediss://db:6391",
+            IsSharded = isSharded,
+        };
+
+        Assert.StartsWith(expected, message.ConnectionString, StringComparison.Ordinal);
+        Assert.Equal("db", ConfigurationOptions.Parse(message.ConnectionString).SslHost);
+        Assert.Contains("  Redis reader   rediss://db:6391", message.ToString(), StringComparison.Ordinal);
+    }
+
+    [Theory]
     [InlineData("localhost:6390")]
     [InlineData("10.0.0.1:6390")]
     [InlineData("redis://host:port")]

@@ -34,6 +34,7 @@ public sealed class PublishTests
     {
         var (published, overlay) = await PublishAsync("--Shards=2", "--Followers=1");
 
+        Assert.Contains("READER_ADDRESS: localhost:${SHARD2_PRIMARY_READER_PORT:-6491}", published);
         foreach (var (text, scheme) in new[] { (published, "http"), (overlay, "https") })
         {
             var variables = YamlDocuments.Parse(text).Single()["services"]!["shard2-follower1"]!["environment"]!;

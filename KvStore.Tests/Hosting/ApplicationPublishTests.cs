@@ -39,6 +39,25 @@ public sealed class ApplicationPublishTests : IDisposable
         Assert.Matches(
             @"^db-primary:6390,db-shard2-primary:6390,password=\$\{DB_PASSWORD:\?[^}]+},sync.*,defaultDatabase=1$",
             $"{services["app"]!["environment"]!["ConnectionStrings__cache"]}");
+        Assert.Equal("db-shard2-primary:6391", $"{services["db-shard2-leader"]!["environment"]!["READER_ADDRESS"]}");
+        Assert.Null(services["other-leader"]!["environment"]!["READER_ADDRESS"]);
+    }
+
+    [LinuxFact(LinuxPrograms)]
+    public async Task The_reader_endpoint_is_in_the_connection_string_and_has_one_of_its_own()
+    {
+        var services = await PublishServicesAsync(builder =>
+        {
+            var cache = builder.AddKvStore("db").AddDatabase("cache");
+            var reads = builder.AddConnectionString("reads", cache.Resource.ReaderConnectionStringExpression);
+            builder.AddContainer("app", "app").WithReference(cache).WithReference(reads);
+        });
+
+        var variables = services["app"]!["environment"]!;
+        Assert.Equal("6391", $"{services["db-primary"]!["environment"]!["READER_PORT"]}");
+        Assert.StartsWith("db-primary:6390,db-primary:6391,password=", $"{variables["ConnectionStrings__cache"]}");
+        Assert.Matches("^db-primary:6391,password=.*,defaultDatabase=1$", $"{variables["ConnectionStrings__reads"]}");
+        Assert.EndsWith("@db-primary:6391/1", $"{variables["CACHE_READERURI"]}");
     }
 
     [LinuxFact(LinuxPrograms)]

@@ -19,16 +19,19 @@ public sealed class KvStoreResourceTests
 
         const string Host = "{shop-primary.bindings.redis.host}";
         const string Port = "{shop-primary.bindings.redis.port}";
+        const string Reader = "{shop-primary.bindings.reader.host}:{shop-primary.bindings.reader.port}";
         Assert.StartsWith(
-            $"{Host}:{Port},password={{shop-password.value}}",
+            $"{Host}:{Port},{Reader},password={{shop-password.value}}",
             cluster.ConnectionStringExpression.ValueExpression,
             StringComparison.Ordinal);
 
         var properties = ((IResourceWithConnectionString)cluster).GetConnectionProperties()
             .ToDictionary(property => property.Key, property => property.Value.ValueExpression);
-        Assert.Equal(["Host", "Port", "Password", "Uri", "HttpUri"], properties.Keys);
+        Assert.Equal(["Host", "Port", "Password", "Uri", "HttpUri", "ReaderUri"], properties.Keys);
         Assert.Equal((Host, Port), (properties["Host"], properties["Port"]));
         Assert.EndsWith($"@{Host}:{Port}", properties["Uri"], StringComparison.Ordinal);
+        Assert.EndsWith($"@{Reader}", properties["ReaderUri"], StringComparison.Ordinal);
+        Assert.StartsWith($"{Reader},password=", cluster.ReaderConnectionStringExpression.ValueExpression);
         Assert.Matches(
             "^{shop-primary.bindings.http.scheme}://default:{shop-password.*}@{shop-primary.bindings.http.host}:",
             properties["HttpUri"]);
@@ -53,7 +56,7 @@ public sealed class KvStoreResourceTests
         Assert.DoesNotContain("password", cluster.Resource.ConnectionStringExpression.ValueExpression);
         Assert.Equal("", (await builder.GetEnvironmentAsync(node))["REDIS_PASSWORD"]);
         var properties = ((IResourceWithConnectionString)cluster.Resource).GetConnectionProperties().ToList();
-        Assert.Equal(["Host", "Port", "Uri", "HttpUri"], properties.Select(property => property.Key));
+        Assert.Equal(["Host", "Port", "Uri", "HttpUri", "ReaderUri"], properties.Select(property => property.Key));
         Assert.All(properties, property => Assert.DoesNotContain("@", property.Value.ValueExpression));
     }
 
@@ -68,6 +71,7 @@ public sealed class KvStoreResourceTests
 
         Assert.EndsWith(",defaultDatabase=2", cache.Resource.ConnectionStringExpression.ValueExpression);
         Assert.EndsWith("port}/2", cache.Resource.UriExpression.ValueExpression);
+        Assert.EndsWith("reader.port}/2", cache.Resource.ReaderUriExpression.ValueExpression);
         Assert.Throws<ArgumentException>(() => cluster.AddDatabase("other", number: 2));
         Assert.Throws<ArgumentOutOfRangeException>(() => cluster.AddDatabase("other", number: 16));
         foreach (var policy in Enum.GetValues<KvStoreEvictionPolicy>())

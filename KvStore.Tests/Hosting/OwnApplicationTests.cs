@@ -43,15 +43,31 @@ public sealed class OwnApplicationTests(OwnApplicationTests.Application shop)
     }
 
     [Fact]
-    public async Task Flushing_each_server_of_the_connection_string_empties_all_shards()
+    public async Task Flushing_each_primary_of_the_connection_string_empties_all_shards()
     {
         await using var redis = await ConnectionMultiplexer.ConnectAsync(shop.Variables["ConnectionStrings__kvstore"]);
         var database = redis.GetDatabase();
         await Task.WhenAll(database.StringSetAsync("a", 1), database.StringSetAsync("b", 1));
 
-        await Task.WhenAll(redis.GetServers().Select(server => server.FlushAllDatabasesAsync()));
+        var primaries = redis.GetServers().Where(server => !server.IsReplica);
+        await Task.WhenAll(primaries.Select(server => server.FlushAllDatabasesAsync()));
 
         Assert.False(await database.KeyExistsAsync("a") || await database.KeyExistsAsync("b"));
+    }
+
+    [Theory]
+    [InlineData("kvstore")]
+    [InlineData("cache")]
+    public async Task Every_shard_answers_reads_that_demand_a_replica(string name)
+    {
+        await using var redis = await ConnectionMultiplexer.ConnectAsync(shop.Variables[$"ConnectionStrings__{name}"]);
+        var database = redis.GetDatabase();
+
+        await Task.WhenAll(database.StringSetAsync("a", name), database.StringSetAsync("b", name));
+
+        Assert.Equal(name, (string?)await database.StringGetAsync("a", CommandFlags.DemandReplica));
+        Assert.Equal(name, (string?)await database.StringGetAsync("b", CommandFlags.DemandReplica));
+        Assert.Equal(2, redis.GetServers().Count(server => server.IsReplica));
     }
 
     [Fact]
@@ -66,6 +82,7 @@ public sealed class OwnApplicationTests(OwnApplicationTests.Application shop)
     [InlineData("KVSTORE_URI")]
     [InlineData("KVSTORE_HTTPURI")]
     [InlineData("CACHE_URI")]
+    [InlineData("CACHE_READERURI")]
     public void A_URI_encodes_the_password(string name) =>
         Assert.Contains($":{Uri.EscapeDataString(Password)}@", shop.Variables[name], StringComparison.Ordinal);
 

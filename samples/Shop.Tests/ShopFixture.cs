@@ -19,8 +19,9 @@ public sealed class ShopFixture : IAsyncLifetime
         Redis = await ConnectionMultiplexer.ConnectAsync($"{connectionString},allowAdmin=true,connectTimeout=60000");
     }
 
-    // With shards, there is one server for each.
-    public Task ResetAsync() => Task.WhenAll(Redis.GetServers().Select(server => server.FlushAllDatabasesAsync()));
+    // The reader endpoint is a replica, which refuses writes. With shards, there is one primary for each.
+    public Task ResetAsync() => Task.WhenAll(
+        Redis.GetServers().Where(server => !server.IsReplica).Select(server => server.FlushAllDatabasesAsync()));
 
     public async Task DisposeAsync()
     {

@@ -64,7 +64,9 @@ public sealed partial class ShopTests
             Assert.Equal(name == TlsCluster, options.Ssl);
             using var redis = await ConnectionMultiplexer.ConnectAsync(options);
             Assert.True(await redis.GetDatabase().StringSetAsync("name", name, when: When.NotExists));
-            Assert.Equal(app.GetEndpoint($"{name}-primary", "redis").Port, GetPort(redis.GetEndPoints().Single()));
+            Assert.Equal(name, (string?)await redis.GetDatabase().StringGetAsync("name", CommandFlags.DemandReplica));
+            var primary = redis.GetServers().Single(server => !server.IsReplica);
+            Assert.Equal(app.GetEndpoint($"{name}-primary", "redis").Port, GetPort(primary.EndPoint));
         }
     }
 

@@ -27,6 +27,7 @@ internal static class ClusterResourceExtensions
     private const int ContainerRedisPort = 6379;
     private const int ContainerPrimaryHttpPort = 8090;
     private const int ContainerPrimaryRedisPort = 6390;
+    private const int ContainerReaderPort = 6391;
     private const int ContainerPagePort = 8010;
 
     private static readonly TimeSpan SlowStartTime = TimeSpan.FromSeconds(30);
@@ -49,7 +50,7 @@ internal static class ClusterResourceExtensions
         return cluster.UpdateNodes();
     }
 
-    /// <summary>Adds the primary endpoint, which is the node's program running as a proxy.</summary>
+    /// <summary>Adds the node's program as a proxy, which serves the primary and the reader endpoint.</summary>
     internal static void AddPrimary(this IResourceBuilder<KvStoreResource> cluster)
     {
         var primary = new KvStorePrimaryResource(cluster.Resource, Programs.Directory);
@@ -57,6 +58,7 @@ internal static class ClusterResourceExtensions
         cluster.AddProgram(primary, "KvStore.Node", ContainerPrimaryHttpPort, dockerfileStage: "node")
             .WithArgs("proxy")
             .WithRedisEndpoint(ContainerPrimaryRedisPort)
+            .WithRedisEndpoint(ContainerReaderPort, name: "reader", setting: "READER_PORT")
             .WithIconName("ArrowRouting")
             .WithHttpHealthCheck("/ready");
     }
@@ -291,13 +293,14 @@ internal static class ClusterResourceExtensions
         }
     }
 
-    private static IResourceBuilder<T> WithRedisEndpoint<T>(this IResourceBuilder<T> program, int containerPort)
+    private static IResourceBuilder<T> WithRedisEndpoint<T>(
+        this IResourceBuilder<T> program, int containerPort, string name = "redis", string setting = "REDIS_PORT")
         where T : ExecutableResource =>
         program.WithEndpoint(
             targetPort: program.ApplicationBuilder.ExecutionContext.IsPublishMode ? containerPort : null,
             scheme: "redis",
-            name: "redis",
-            env: "REDIS_PORT",
+            name: name,
+            env: setting,
             isProxied: false);
 
     private static async Task AddClusterArgumentsAsync(KvStoreResource cluster, CommandLineArgsCallbackContext context)
@@ -315,6 +318,10 @@ internal static class ClusterResourceExtensions
         variables["NODE_ID"] = node.Id;
         variables["DATA_DIR"] = isPublishMode ? $"{ContainerDataDirectory}/{node.QualifiedId}" : node.DataPath;
         variables["PUBLIC_URL"] = node.HttpEndpoint;
+        if (node.Cluster.ShardName is not null)
+        {
+            variables["READER_ADDRESS"] = node.Cluster.ReaderEndpoint.Property(EndpointProperty.HostAndPort);
+        }
 
         // The empty value overrides a variable that the node would inherit from the AppHost's environment.
         variables["REDIS_PASSWORD"] = (object?)node.Cluster.PasswordParameter ?? "";
@@ -331,11 +338,13 @@ internal static class ClusterResourceExtensions
             program.WithAnnotation(certificate, ResourceAnnotationMutationBehavior.Replace);
         }
 
-        program.WithEndpoint("redis", endpoint =>
+        var endpoints = program.Resource.Annotations.OfType<EndpointAnnotation>();
+        foreach (var endpoint in endpoints.Where(candidate => candidate.Name is "redis" or "reader"))
         {
             endpoint.UriScheme = "rediss";
             endpoint.TlsEnabled = true;
-        });
+        }
+
         program.WithHttpsCertificateConfiguration(context =>
         {
             context.EnvironmentVariables["TLS_CERT_FILE"] = context.CertificatePath;
@@ -371,6 +380,7 @@ internal static class ClusterResourceExtensions
             dashboard is null || string.IsNullOrEmpty(token) ? dashboard : $"{dashboard}/login?t={token}",
             (await cluster.PollAsync(cancellationToken)).Leader?.Status?.SimulatedLag)
         {
+            ReaderUrl = cluster.ReaderEndpoint.Url,
             PasswordSource = hasPassword ? $"the parameter {password!.Name}, which the dashboard shows" : null,
             IsSharded = cluster.ShardName is not null,
         };

@@ -46,6 +46,7 @@ internal sealed class ReadyAnnouncer(
         await Task.Delay(PollInterval, time, stoppingToken);
         output.WriteLine(new ReadyMessage(redis, http, pageLink, dashboardLink, leader.SimulatedLag)
         {
+            ReaderUrl = options.ReaderUrl,
             PasswordSource = options.HasPassword ? "the value of REDIS_PASSWORD" : null,
             IsSharded = IsSharded(),
         });

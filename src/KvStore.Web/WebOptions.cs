@@ -33,6 +33,9 @@ internal sealed record WebOptions(
     /// <summary><c>PRIMARY_REDIS_URL</c>: the primary endpoint for Redis clients. It is only displayed.</summary>
     public string? PrimaryRedisUrl { get; init; }
 
+    /// <summary><c>READER_URL</c>: the reader endpoint. It is only displayed.</summary>
+    public string? ReaderUrl { get; init; }
+
     /// <summary>Whether <c>REDIS_PASSWORD</c> is set, which clients of those two addresses then need.</summary>
     public bool HasPassword { get; init; }
 
@@ -72,6 +75,7 @@ internal sealed record WebOptions(
             PublicUrl = settings.GetHttpUrl("PUBLIC_URL"),
             PrimaryUrl = settings.GetString("PRIMARY_URL"),
             PrimaryRedisUrl = settings.GetString("PRIMARY_REDIS_URL"),
+            ReaderUrl = settings.GetString("READER_URL"),
             HasPassword = settings.GetString("REDIS_PASSWORD") is [_, ..],
             DashboardToken = settings.GetSecretFromFile(
                 "ASPIRE_DASHBOARD_TOKEN_FILE", "a file that the page can create and read"),

@@ -30,6 +30,9 @@ public sealed class AppHostCluster : Cluster<NodeEndpoint>, IAsyncDisposable
     /// <summary>The primary endpoint, which relays clients to whichever node leads.</summary>
     public NodeEndpoint Primary { get; }
 
+    /// <summary>The port of the reader endpoint.</summary>
+    public int ReaderPort => _app.GetEndpoint("primary", "reader").Port;
+
     /// <summary>The directory that holds the nodes' data directories.</summary>
     public string DataPath { get; }
 

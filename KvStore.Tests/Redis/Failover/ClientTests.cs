@@ -62,6 +62,19 @@ public sealed class ClientTests(AppHostFixture fixture, ITestOutputHelper output
     }
 
     [Fact]
+    public async Task With_the_connection_string_of_the_AppHost_a_replica_returns_the_latest_write()
+    {
+        using var client = await ConnectionMultiplexer.ConnectAsync(await Cluster.GetConnectionStringAsync());
+        var database = client.GetDatabase();
+
+        await database.StringSetAsync("river", "Nistru");
+
+        Assert.Equal("Nistru", await database.StringGetAsync("river", CommandFlags.DemandReplica));
+        var preferred = await database.IdentifyEndpointAsync("river", CommandFlags.PreferReplica);
+        Assert.True(client.GetServer(preferred!).IsReplica);
+    }
+
+    [Fact]
     public async Task The_health_check_of_the_Aspire_Redis_client_passes()
     {
         var builder = Host.CreateApplicationBuilder();

@@ -13,6 +13,9 @@ public sealed record ReadyMessage(string RedisUrl, string HttpUrl, string PageLi
     // The message goes to logs, so it does not have the password itself.
     private const string Placeholder = "PASSWORD";
 
+    /// <summary>The reader endpoint, without a password; null if there is none.</summary>
+    public string? ReaderUrl { get; init; }
+
     /// <summary>Where the password is, such as "the parameter x"; null if clients need none.</summary>
     public string? PasswordSource { get; init; }
 
@@ -20,15 +23,21 @@ public sealed record ReadyMessage(string RedisUrl, string HttpUrl, string PageLi
     public bool IsSharded { get; init; }
 
     /// <summary>
-    /// <see cref="RedisUrl"/> as a connection string for StackExchange.Redis, which accepts no URL. It is unchanged if
-    /// the operator has configured something other than a Redis URL.
+    /// The endpoints as a connection string for StackExchange.Redis, which accepts no URL. It is <see cref="RedisUrl"/>
+    /// if the operator has configured something other than a Redis URL.
     /// </summary>
     public string ConnectionString => (Uri.TryCreate(RedisUrl, UriKind.Absolute, out var url) ? url : null) switch
     {
-        { Scheme: "redis", Host.Length: > 0 } plain => $"{plain.Authority}{Options}",
-        { Scheme: "rediss", Host.Length: > 0 } secure => $"{secure.Authority},ssl=true{Options}",
+        { Scheme: "redis", Host.Length: > 0 } plain => $"{plain.Authority}{ReplicaAddress}{Options}",
+        { Scheme: "rediss", Host.Length: > 0 } secure => $"{secure.Authority}{ReplicaAddress},ssl=true{Options}",
         _ => RedisUrl,
     };
+
+    // Without shards, the client uses only the replicas that its connection string lists.
+    private string ReplicaAddress =>
+        !IsSharded && Uri.TryCreate(ReaderUrl, UriKind.Absolute, out var url) && url.Host.Length > 0
+            ? $",{url.Authority}"
+            : "";
 
     private string Options =>
         (PasswordSource is null ? "" : $",password={Placeholder}") + RedisClientOptions.Format(IsSharded);
@@ -49,12 +58,13 @@ public sealed record ReadyMessage(string RedisUrl, string HttpUrl, string PageLi
             ? ""
             : $"{Environment.NewLine}  Password       Replace {Placeholder} with {PasswordSource}. "
                 + "In a URL, percent-encode it.";
+        var reader = ReaderUrl is null ? "" : $"{Environment.NewLine}  Redis reader   {WithCredentials(ReaderUrl)}";
         return $"""
 
             KvStore is ready.
 
               Redis          {WithCredentials(RedisUrl)}
-              Redis in .NET  {ConnectionString}
+              Redis in .NET  {ConnectionString}{reader}
               HTTP           {WithCredentials(HttpUrl)}{password}
               Status         kvstore status --node {HttpUrl}
                              To install that tool, run in KvStore's clone: dotnet msbuild tools/Install.proj -t:Tool

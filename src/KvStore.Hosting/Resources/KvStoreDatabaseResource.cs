@@ -25,14 +25,23 @@ public sealed class KvStoreDatabaseResource
     public ReferenceExpression ConnectionStringExpression =>
         ReferenceExpression.Create($"{Parent},defaultDatabase={NumberText}");
 
+    /// <summary>The URI of the database on the reader endpoint: <c>redis://:password@host:port/1</c>.</summary>
+    public ReferenceExpression ReaderUriExpression =>
+        Parent.CreateUri(Parent.ReaderEndpoint, user: "", $"/{NumberText}");
+
+    /// <summary>The reader endpoint's connection string, followed by <c>defaultDatabase=1</c>.</summary>
+    public ReferenceExpression ReaderConnectionStringExpression =>
+        Parent.CreateReaderConnectionString($",defaultDatabase={NumberText}");
+
     private string NumberText => Number.ToString(CultureInfo.InvariantCulture);
 
     // The HTTP API selects a database per request, so its URI would lead to database 0.
     IEnumerable<KeyValuePair<string, ReferenceExpression>> IResourceWithConnectionString.GetConnectionProperties() =>
     [
         .. ((IResourceWithConnectionString)Parent).GetConnectionProperties()
-            .Where(property => property.Key is not ("Uri" or "HttpUri")),
+            .Where(property => property.Key is not ("Uri" or "HttpUri" or "ReaderUri")),
         new("Database", ReferenceExpression.Create($"{NumberText}")),
         new("Uri", UriExpression),
+        new("ReaderUri", ReaderUriExpression),
     ];
 }

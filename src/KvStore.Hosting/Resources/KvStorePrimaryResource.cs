@@ -2,7 +2,7 @@ namespace Aspire.Hosting.ApplicationModel;
 
 /// <summary>
 /// The primary endpoint of a KvStore cluster: a stateless proxy that relays Redis connections and HTTP requests to
-/// whichever node is the leader.
+/// whichever node is the leader. It also serves the reader endpoint.
 /// </summary>
 [AspireExport(ExposeProperties = true)]
 public sealed class KvStorePrimaryResource : ExecutableResource
@@ -17,4 +17,7 @@ public sealed class KvStorePrimaryResource : ExecutableResource
 
     /// <summary>The endpoint that reaches the leader's Redis listener.</summary>
     public EndpointReference RedisEndpoint => new(this, "redis");
+
+    /// <summary>The endpoint that spreads Redis connections over the followers, for linearizable reads.</summary>
+    public EndpointReference ReaderEndpoint => new(this, "reader");
 }

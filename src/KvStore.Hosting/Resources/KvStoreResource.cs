@@ -46,6 +46,9 @@ public sealed class KvStoreResource
     /// <summary>The Redis endpoint that always reaches the leader.</summary>
     public EndpointReference PrimaryEndpoint => Primary.RedisEndpoint;
 
+    /// <summary>The Redis endpoint whose reads are answered by followers, and are never stale.</summary>
+    public EndpointReference ReaderEndpoint => Primary.ReaderEndpoint;
+
     /// <summary>The HTTP endpoint that always reaches the leader.</summary>
     public EndpointReference HttpEndpoint => Primary.HttpEndpoint;
 
@@ -62,32 +65,23 @@ public sealed class KvStoreResource
     public ReferenceExpression HttpUriExpression => CreateUri(HttpEndpoint, user: "default");
 
     /// <summary>
-    /// A StackExchange.Redis connection string for the primary endpoint: <c>host:port,password=…</c>, followed by
-    /// <c>ssl=true</c> if TLS is enabled, and by a timeout that outlasts a failover. With shards it names each primary
-    /// endpoint, so that any may be down, and has <c>allowAdmin=true</c> for the client's health check.
+    /// A StackExchange.Redis connection string for the primary and the reader endpoint:
+    /// <c>host:port,host:port,password=…</c>, followed by <c>ssl=true</c> if TLS is enabled, and by a timeout that
+    /// outlasts a failover. With shards it names each primary endpoint, so that any may be down, and has
+    /// <c>allowAdmin=true</c> for the client's health check. The shards then name their reader endpoints themselves.
     /// </summary>
-    public ReferenceExpression ConnectionStringExpression
-    {
-        get
-        {
-            var text = new ReferenceExpressionBuilder();
-            foreach (var (index, shard) in Shards.Take(Root.ShardCount).Index())
-            {
-                text.AppendLiteral(index == 0 ? "" : ",");
-                text.Append($"{shard.PrimaryEndpoint.Property(EndpointProperty.HostAndPort)}");
-            }
+    public ReferenceExpression ConnectionStringExpression => ShardName is null
+        ? CreateConnectionString([PrimaryEndpoint, ReaderEndpoint])
+        : CreateConnectionString(Shards.Take(Root.ShardCount).Select(shard => shard.PrimaryEndpoint));
 
-            if (PasswordParameter is not null)
-            {
-                text.Append($",password={PasswordParameter}");
-            }
+    /// <summary>The URI of the reader endpoint: <c>redis://:password@host:port</c>, or <c>rediss</c>.</summary>
+    public ReferenceExpression ReaderUriExpression => CreateUri(ReaderEndpoint, user: "");
 
-            var tls = PrimaryEndpoint.GetTlsValue(ReferenceExpression.Create($",ssl=true"), ReferenceExpression.Empty);
-            text.Append($"{tls}");
-            text.AppendLiteral(RedisClientOptions.Format(isSharded: ShardName is not null));
-            return text.Build();
-        }
-    }
+    /// <summary>
+    /// A StackExchange.Redis connection string for the reader endpoint alone, whose client reads from followers without
+    /// <c>PreferReplica</c>. With shards it still needs that flag, because it also discovers the primary endpoints.
+    /// </summary>
+    public ReferenceExpression ReaderConnectionStringExpression => CreateReaderConnectionString();
 
     /// <summary>
     /// <see cref="Nodes"/>, followed by the surplus nodes: those that have data from a run with more followers. The
@@ -154,6 +148,7 @@ public sealed class KvStoreResource
 
         yield return new("Uri", UriExpression);
         yield return new("HttpUri", HttpUriExpression);
+        yield return new("ReaderUri", ReaderUriExpression);
     }
 
     /// <summary>Creates the URI of an endpoint, with the credentials.</summary>
@@ -165,5 +160,29 @@ public sealed class KvStoreResource
         return PasswordParameter is null
             ? ReferenceExpression.Create($"{scheme}://{address}{path}")
             : ReferenceExpression.Create($"{scheme}://{user}:{PasswordParameter:uri}@{address}{path}");
+    }
+
+    /// <summary>Creates the reader endpoint's connection string, which ends with the given options.</summary>
+    internal ReferenceExpression CreateReaderConnectionString(string options = "") =>
+        CreateConnectionString(Shards.Take(Root.ShardCount).Select(shard => shard.ReaderEndpoint), options);
+
+    private ReferenceExpression CreateConnectionString(IEnumerable<EndpointReference> endpoints, string options = "")
+    {
+        var text = new ReferenceExpressionBuilder();
+        foreach (var (index, endpoint) in endpoints.Index())
+        {
+            text.AppendLiteral(index == 0 ? "" : ",");
+            text.Append($"{endpoint.Property(EndpointProperty.HostAndPort)}");
+        }
+
+        if (PasswordParameter is not null)
+        {
+            text.Append($",password={PasswordParameter}");
+        }
+
+        var tls = PrimaryEndpoint.GetTlsValue(ReferenceExpression.Create($",ssl=true"), ReferenceExpression.Empty);
+        text.Append($"{tls}");
+        text.AppendLiteral(RedisClientOptions.Format(isSharded: ShardName is not null) + options);
+        return text.Build();
     }
 }

@@ -11,4 +11,7 @@ internal sealed record ShardAddress(string Name, string Host, int Port, string U
 
     /// <summary>The entry in <c>SHARDS</c>.</summary>
     public string Entry => $"{Name}={(Host.Contains(':') ? $"[{Host}]" : Host)}:{Port} {Url} {PeerUrl}";
+
+    /// <summary>Returns whether an address is the <see cref="RedisAddress"/>.</summary>
+    public bool IsAt(Uri address) => address.Port == Port && address.IdnHost == Host;
 }

@@ -17,14 +17,22 @@ internal sealed record ShardOptions(string Name, IReadOnlyList<ShardAddress> Sha
     /// <summary>Whether <c>SHARDS</c> names the <see cref="InitialSlots"/>.</summary>
     public bool HasExplicitSlots { get; init; }
 
-    /// <summary>Reads <c>SHARD</c> and <c>SHARDS</c>. Invalid values record errors.</summary>
-    /// <returns>Null if neither is set, or if one is invalid.</returns>
+    /// <summary><c>READER_ADDRESS</c>: where clients reach this shard's reader endpoint; null if not set.</summary>
+    public Uri? ReaderAddress { get; init; }
+
+    /// <summary>Reads <c>SHARD</c>, <c>SHARDS</c> and <c>READER_ADDRESS</c>. Invalid values record errors.</summary>
+    /// <returns>Null if neither of the first two is set, or if one of them is invalid.</returns>
     public static ShardOptions? Read(SettingsReader settings)
     {
         var name = settings.GetString("SHARD");
         var text = settings.GetString("SHARDS");
         if ((name ?? text) is null)
         {
+            if (settings.GetString("READER_ADDRESS") is not null)
+            {
+                settings.AddError("READER_ADDRESS", "unset without SHARD and SHARDS: only shards list it for clients");
+            }
+
             return null;
         }
 
@@ -33,7 +41,7 @@ internal sealed record ShardOptions(string Name, IReadOnlyList<ShardAddress> Sha
             var options = Parse(name ?? "", text ?? "");
             if (options.Find(options.Name) is not null)
             {
-                return options;
+                return options with { ReaderAddress = options.ReadReaderAddress(settings) };
             }
 
             settings.AddError("SHARD", $"a name in SHARDS: {string.Join(", ", options.Shards.Select(s => s.Name))}");
@@ -59,8 +67,38 @@ internal sealed record ShardOptions(string Name, IReadOnlyList<ShardAddress> Sha
         }
     }
 
+    /// <summary>Parses <c>host:port</c>; null unless that is an address to which clients can be sent.</summary>
+    public static Uri? TryParseRedisAddress(string? text) =>
+        Uri.TryCreate($"tcp://{text}", UriKind.Absolute, out var address)
+        && address is { Port: > 0, PathAndQuery: "/", UserInfo: "" }
+        && IsReachable(address)
+            ? address
+            : null;
+
     /// <summary>Returns the address of a shard, or null if <c>SHARDS</c> does not name it.</summary>
     public ShardAddress? Find(string name) => Shards.FirstOrDefault(shard => shard.Name == name);
+
+    private Uri? ReadReaderAddress(SettingsReader settings)
+    {
+        if (settings.GetString("READER_ADDRESS") is not { } text)
+        {
+            return null;
+        }
+
+        var address = TryParseRedisAddress(text);
+        if (address is null)
+        {
+            settings.AddError(
+                "READER_ADDRESS",
+                "the host and the port at which Redis clients reach this shard's reader endpoint, such as db1:6391");
+        }
+        else if (Shards.FirstOrDefault(shard => shard.IsAt(address)) is { } owner)
+        {
+            settings.AddError("READER_ADDRESS", $"another address than that of the primary endpoint of {owner.Name}");
+        }
+
+        return address;
+    }
 
     private static ShardOptions Parse(string name, string text)
     {
@@ -91,20 +129,18 @@ internal sealed record ShardOptions(string Name, IReadOnlyList<ShardAddress> Sha
         Require(parts.Length == 2 && NodeAddress.IsValidId(name), $"'{entry}' does not start with a name and '='");
         var fields = parts[1].Split(default(char[]), StringSplitOptions.RemoveEmptyEntries);
 
-        // Some clients replace a missing host with localhost, and then reach the wrong machine.
-        var isAddress = Uri.TryCreate($"tcp://{fields.FirstOrDefault()}", UriKind.Absolute, out var redis)
-            && redis is { Port: > 0, PathAndQuery: "/", UserInfo: "" }
-            && IsReachable(redis);
-        Require(isAddress, $"{name} lacks the host and the port at which Redis clients reach it");
+        var redis = TryParseRedisAddress(fields.FirstOrDefault());
+        Require(redis is not null, $"{name} lacks the host and the port at which Redis clients reach it");
         var url = NodeAddress.ParseUrl(fields.ElementAtOrDefault(1));
         Require(url is not null && IsReachable(url), $"{name} lacks the URL at which HTTP clients reach it");
         var peerUrl = NodeAddress.ParseUrl(fields.ElementAtOrDefault(2));
         slots.AddRange(fields.Skip(peerUrl is null ? 2 : 3).Select(field => ParseRange(name, field)));
         var origin = url!.GetLeftPart(UriPartial.Authority);
         return new ShardAddress(name, redis!.IdnHost, redis.Port, origin, peerUrl ?? url);
-
-        static bool IsReachable(Uri address) => address.IdnHost is not ("" or "0.0.0.0" or "::");
     }
+
+    // Some clients replace a missing host with localhost, and then reach the wrong machine.
+    private static bool IsReachable(Uri address) => address.IdnHost is not ("" or "0.0.0.0" or "::");
 
     private static SlotRange ParseRange(string shard, string text) => SlotRange.TryParse(text, shard)
         ?? throw new FormatException($"'{text}' of {shard} is not a range of slots within 0-{HashSlot.Count - 1}");

@@ -146,6 +146,8 @@ internal sealed partial class ShardMonitor(
             where poll.Error is not null && router.Map is not null && router.IsMember(poll.Address.Name)
             select $"{poll.Address.Name} does not answer, and misses what is published here. {poll.Error}";
         var problems = report.Faults.Values.Append(report.Problem).OfType<string>().Concat(outages).ToHashSet();
+        var members = router.Addresses.Where(shard => router.IsMember(shard.Name)).ToList();
+        problems.UnionWith(members.Select(shard => router.Readers.FindConflict(shard.Name, members)).OfType<string>());
         foreach (var problem in problems.Except(_logged))
         {
             LogProblem(logger, isWaiting ? LogLevel.Information : LogLevel.Warning, problem);
@@ -201,6 +203,7 @@ internal sealed partial class ShardMonitor(
             var earlier = context.LatestMap;
             var poll = new ShardPoll(address, await getShard(address.PeerUrl, stoppingToken), Error: null);
             poll = poll with { Relation = FindRelation(earlier, poll) };
+            router.Readers.Update(address.Name, poll.Info!);
             if (poll.Relation is ShardRelation.SelfIsReplaced or ShardRelation.Diverged && !router.Setup.IsDisputed)
             {
                 // The shard must not go on serving while another poll times out.

@@ -51,6 +51,8 @@ internal sealed class ShardRouter(
 
     public ShardOptions Options => options;
 
+    public ReaderDirectory Readers { get; } = new(options);
+
     /// <summary>The visible slot map; null until the shard has its slots.</summary>
     public SlotMap? Map => store.State.Visible.Catalog.Slots;
 

@@ -25,6 +25,30 @@ public sealed class ShardSetupTests
     public void An_invalid_list_of_shards_is_refused(string shards, string error) =>
         Assert.Contains(error, Assert.Single(Assert.Throws<SettingsException>(() => Read(shards)).Errors));
 
+    [Theory]
+    [InlineData("h", "the host and the port")]
+    [InlineData(":6391", "the host and the port")]
+    [InlineData("0.0.0.0:6391", "the host and the port")]
+    [InlineData("redis://h:6391", "the host and the port")]
+    [InlineData("H:3", "another address than that of the primary endpoint of b")]
+    public void An_invalid_reader_address_is_refused(string reader, string expected)
+    {
+        var refusal = Assert.Throws<SettingsException>(() => Read("a=h:1 http://h:2,b=h:3 http://h:4", reader));
+
+        Assert.Contains($"READER_ADDRESS is '{reader}', but must be {expected}", Assert.Single(refusal.Errors));
+    }
+
+    [Fact]
+    public void A_reader_address_needs_shards()
+    {
+        var settings = new SettingsReader(name => name == "READER_ADDRESS" ? "h:1" : null);
+
+        Assert.Null(ShardOptions.Read(settings));
+
+        var refusal = Assert.Throws<SettingsException>(settings.ThrowIfInvalid);
+        Assert.Contains("unset without SHARD", Assert.Single(refusal.Errors));
+    }
+
     [Fact]
     public void A_shard_can_have_an_IPv6_address_a_URL_for_peers_and_several_ranges()
     {
@@ -270,9 +294,9 @@ public sealed class ShardSetupTests
         Assert.Equal("$1 1", await second.Primary.ExecuteAsync("GET a"));
     }
 
-    private static ShardOptions Read(string shards)
+    private static ShardOptions Read(string shards, string? reader = null)
     {
-        var settings = new SettingsReader(name => name == "SHARD" ? "a" : shards);
+        var settings = new SettingsReader(name => name switch { "SHARD" => "a", "SHARDS" => shards, _ => reader });
         var options = ShardOptions.Read(settings);
         settings.ThrowIfInvalid();
         return options!;

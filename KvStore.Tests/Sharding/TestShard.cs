@@ -25,6 +25,8 @@ public sealed class TestShard(string name, int size = 1, Action<IServiceCollecti
 
     public string RedisAddress => $"127.0.0.1:{_redisPort}";
 
+    public int ReaderPort { get; } = FreePort.Next();
+
     public string DataDirectory => Nodes.GetDataDirectory("leader");
 
     public string Url => $"http://127.0.0.1:{_httpPort}";
@@ -50,7 +52,8 @@ public sealed class TestShard(string name, int size = 1, Action<IServiceCollecti
         Nodes.Settings["SHARDS"] += shards is [_] ? " 0-16383" : "";
         Nodes.Settings["ALLOW_FLUSH"] = "true";
         await Nodes.InitializeAsync();
-        Primary = await Nodes.StartProxyAsync(new() { ["urls"] = Url, ["REDIS_PORT"] = $"{_redisPort}" });
+        Primary = await Nodes.StartProxyAsync(
+            new() { ["urls"] = Url, ["REDIS_PORT"] = $"{_redisPort}", ["READER_PORT"] = $"{ReaderPort}" });
     }
 
     /// <summary>Restarts the only node with another <c>SHARDS</c>.</summary>

@@ -9,8 +9,9 @@ using static KvStore.Commands.CommandFlags;
 namespace KvStore.Node.Sharding;
 
 /// <summary>
-/// The commands of Redis Cluster. Each shard appears as one master without replicas, at its primary endpoint, so a
-/// failover changes nothing that a client can see. Without shards they all fail, which is how clients tell.
+/// The commands of Redis Cluster. Each shard appears as a master at its primary endpoint, with its reader endpoint as
+/// the only replica, so a failure changes nothing that a client can see. Without shards they all fail, which is how
+/// clients tell.
 /// </summary>
 internal static class ClusterCommands
 {
@@ -41,9 +42,9 @@ internal static class ClusterCommands
             Declare("info", arity: 2, (router, _, _) => Reply.Verbatim(FormatInfo(router))),
             Declare("keyslot", arity: 3, (_, _, request) => HashSlot.Of(request[2].Span)),
             Declare("links", arity: 2, (_, _, _) => Array.Empty<Reply>()),
-            Declare("myid", arity: 2, (router, _, _) => GetId(router, router.Options.Name)),
+            Declare("myid", arity: 2, (router, connection, _) => GetOwnId(GetShards(router), connection)),
             Declare("myshardid", arity: 2, (router, _, _) => GetId(router, router.Options.Name)),
-            Declare("nodes", arity: 2, (router, _, _) => Reply.Verbatim(FormatNodes(router))),
+            Declare("nodes", arity: 2, (router, connection, _) => Reply.Verbatim(FormatNodes(router, connection))),
             Declare("replicas", arity: 3, ListReplicas, AclCategories.Admin),
             Declare("shards", arity: 2, (router, _, _) => ListShards(router)),
             Declare("slaves", arity: 3, ListReplicas, AclCategories.Admin),
@@ -69,7 +70,7 @@ internal static class ClusterCommands
     private static ShardRouter GetRouter(RedisConnection connection) =>
         connection.Server.Shards ?? throw new CommandException("ERR This instance has cluster support disabled");
 
-    // No replica is listed, so a client that prefers replicas reads from the master.
+    // Redis's replicas need the client's consent to stale values. The reader endpoint has none, and always reads.
     private static Reply AcceptReadMode(RedisConnection connection, Arguments request)
     {
         _ = GetRouter(connection);
@@ -94,14 +95,35 @@ internal static class ClusterCommands
         Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{router.Map?.Id} {shard}"))[..NodeIdBytes]);
 
     // A shard that is down is listed like any other: its clients have nothing to do but to connect again.
-    private static List<ListedShard> GetShards(ShardRouter router) =>
-    [
-        .. from shard in router.Addresses
-           let isServed = router.Problem is null && router.FindFault(shard.Name) is null
-           let ranges = isServed ? router.Map!.GetRanges(shard.Name) : []
-           where ranges.Count > 0 || shard.Name == router.Options.Name
-           select new ListedShard(GetId(router, shard.Name), shard, ranges, shard.Name == router.Options.Name),
-    ];
+    private static List<ListedShard> GetShards(ShardRouter router)
+    {
+        List<ListedShard> shards =
+        [
+            .. from shard in router.Addresses
+               let isServed = router.Problem is null && router.FindFault(shard.Name) is null
+               let ranges = isServed ? router.Map!.GetRanges(shard.Name) : []
+               where ranges.Count > 0 || shard.Name == router.Options.Name
+               let master = new ListedNode(GetId(router, shard.Name), shard.Host, shard.Port)
+               select new ListedShard(shard, [master], ranges, shard.Name == router.Options.Name),
+        ];
+        var addresses = shards.ConvertAll(shard => shard.Address);
+        foreach (var (address, nodes, _, _) in shards)
+        {
+            if (router.Readers.Find(address.Name, addresses) is { } reader)
+            {
+                nodes.Add(new ListedNode(GetId(router, $"{address.Name} reader"), reader.IdnHost, reader.Port));
+            }
+        }
+
+        return shards;
+    }
+
+    // Clients expect one node to be "myself", so the master stands for a reader endpoint that is not listed.
+    private static string GetOwnId(List<ListedShard> shards, RedisConnection connection)
+    {
+        var own = shards.Single(shard => shard.IsSelf);
+        return connection.IsReader ? own.Nodes[^1].Id : own.Master.Id;
+    }
 
     private static string FormatInfo(ShardRouter router)
     {
@@ -114,7 +136,7 @@ internal static class ClusterCommands
             $"cluster_slots_ok:{slotCount}",
             "cluster_slots_pfail:0",
             "cluster_slots_fail:0",
-            $"cluster_known_nodes:{shards.Count}",
+            $"cluster_known_nodes:{shards.Sum(shard => shard.Nodes.Count)}",
             $"cluster_size:{shards.Count(shard => shard.Ranges.Count > 0)}",
             $"cluster_current_epoch:{shards.Max(shard => shard.Epoch)}",
             $"cluster_my_epoch:{shards.Single(shard => shard.IsSelf).Epoch}",
@@ -125,35 +147,55 @@ internal static class ClusterCommands
         return string.Concat(lines.Select(line => $"{line}\r\n"));
     }
 
+    private static string FormatNodes(ShardRouter router, RedisConnection connection)
+    {
+        var shards = GetShards(router);
+        var ownId = GetOwnId(shards, connection);
+        return string.Concat(from shard in shards from node in shard.Nodes select $"{Format(shard, node, ownId)}\n");
+    }
+
     // The shards talk to each other over HTTP, so that port stands for the cluster bus.
-    private static string FormatNodes(ShardRouter router) => string.Concat(GetShards(router).Select(shard =>
-        $"{shard.Id} {shard.Address.RedisAddress}@{shard.Address.PeerUrl.Port} {(shard.IsSelf ? "myself," : "")}master "
-        + $"- 0 0 {shard.Epoch} connected{string.Concat(shard.Ranges.Select(range => $" {range}"))}\n"));
+    private static string Format(ListedShard shard, ListedNode node, string ownId)
+    {
+        var role = node == shard.Master ? "master -" : $"slave {shard.Master.Id}";
+        var slots = node == shard.Master ? string.Concat(shard.Ranges.Select(range => $" {range}")) : "";
+        return $"{node.Id} {node.Host}:{node.Port}@{shard.Address.PeerUrl.Port} {(node.Id == ownId ? "myself," : "")}"
+            + $"{role} 0 0 {shard.Epoch} connected{slots}";
+    }
 
     private static Reply ListSlots(ShardRouter router) => Reply.Array(
         from shard in GetShards(router)
         from range in shard.Ranges
         orderby range.First
-        let node = new Reply[] { shard.Address.Host, shard.Address.Port, shard.Id, Reply.Map() }
-        select (Reply)new Reply[] { range.First, range.Last, node });
+        let nodes = shard.Nodes.Select(node => (Reply)new Reply[] { node.Host, node.Port, node.Id, Reply.Map() })
+        select Reply.Array(new Reply[] { range.First, range.Last }.Concat(nodes)));
 
     private static Reply ListShards(ShardRouter router) => Reply.Array(
         from shard in GetShards(router)
         let slots = shard.Ranges.SelectMany(range => new Reply[] { range.First, range.Last })
-        let node = Reply.Map(
-            "id", shard.Id,
-            "port", shard.Address.Port,
-            "ip", shard.Address.Host,
-            "endpoint", shard.Address.Host,
-            "role", "master",
+        let nodes = shard.Nodes.Select(node => Reply.Map(
+            "id", node.Id,
+            "port", node.Port,
+            "ip", node.Host,
+            "endpoint", node.Host,
+            "role", node == shard.Master ? "master" : "replica",
             "replication-offset", 0,
-            "health", "online")
-        select Reply.Map("slots", slots.ToArray(), "nodes", new[] { node }));
+            "health", "online"))
+        select Reply.Map("slots", slots.ToArray(), "nodes", nodes.ToArray()));
 
-    private static Reply ListReplicas(ShardRouter router, RedisConnection connection, Arguments request) =>
-        GetShards(router).Exists(shard => shard.Id == request.GetExcerpt(2))
-            ? Array.Empty<Reply>()
-            : Reply.Error($"ERR Unknown node {request.GetExcerpt(2)}");
+    private static Reply ListReplicas(ShardRouter router, RedisConnection connection, Arguments request)
+    {
+        var id = request.GetExcerpt(2);
+        var shards = GetShards(router);
+        if (shards.Find(listed => listed.Nodes.Exists(node => node.Id == id)) is not { } shard)
+        {
+            return Reply.Error($"ERR Unknown node {id}");
+        }
+
+        return shard.Master.Id == id
+            ? Reply.Array(shard.Nodes.Skip(1).Select(node => (Reply)Format(shard, node, GetOwnId(shards, connection))))
+            : Reply.Error("ERR The specified node is not a master");
+    }
 
     private static Task<Reply> CountKeysAsync(RedisConnection connection, Arguments request)
     {
@@ -190,8 +232,12 @@ internal static class ClusterCommands
             ? txn.Keyspace.Search(txn.Keyspace.GetRange(), key => HashSlot.Of(key) == slot)
             : [];
 
-    private sealed record ListedShard(string Id, ShardAddress Address, List<SlotRange> Ranges, bool IsSelf)
+    private sealed record ListedNode(string Id, string Host, int Port);
+
+    private sealed record ListedShard(ShardAddress Address, List<ListedNode> Nodes, List<SlotRange> Ranges, bool IsSelf)
     {
+        public ListedNode Master => Nodes[0];
+
         public long Epoch => Ranges.Count == 0 ? 0 : Ranges.Max(range => range.Epoch);
     }
 }

@@ -63,6 +63,7 @@ internal static class ShardEndpoints
         {
             Settings = SharedSettings.Describe(options),
             Address = router.Options.Find(router.Options.Name)!.Entry,
+            ReaderAddress = router.Options.ReaderAddress?.Authority,
             IsConverted = moves.Replica.Store.State.Visible.Catalog.AllowsSharding,
             IsReplaced = map is { IsReplaced: true },
             Members = [.. map?.Shards ?? []],

@@ -75,7 +75,8 @@ internal sealed class DisasterOperator(
     private static ShardOptions ReadOptions(string name, IEnumerable<string> names, string slots = "")
     {
         var list = string.Join(',', names.Union([name]).Select(other => $"{other}={other}:1 http://{other} {slots}"));
-        return ShardOptions.Read(new SettingsReader(setting => setting == "SHARD" ? name : list))!;
+        var variables = new Dictionary<string, string> { ["SHARD"] = name, ["SHARDS"] = list };
+        return ShardOptions.Read(new SettingsReader(variables.GetValueOrDefault))!;
     }
 
     private T Pick<T>(List<T> items) => items[world.Random.Next(items.Count)];

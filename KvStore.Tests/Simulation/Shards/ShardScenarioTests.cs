@@ -38,7 +38,8 @@ public sealed class ShardScenarioTests
     public void A_follower_suspects_a_rollback_until_it_has_once_agreed_with_the_other_shard(bool hasAgreed)
     {
         var context = CreateContext("follower1");
-        var options = ShardOptions.Read(new SettingsReader(setting => setting == "SHARD" ? "shard1" : Shards))!;
+        var variables = new Dictionary<string, string> { ["SHARD"] = "shard1", ["SHARDS"] = Shards };
+        var options = ShardOptions.Read(new SettingsReader(variables.GetValueOrDefault))!;
         var router = new ShardRouter(options, context.Replica.Store, context.Loop, context.Throttle, _tasks);
         var other = _map with { Self = "shard2", ConfirmedBy = "other" };
         var answer = hasAgreed ? other : null;

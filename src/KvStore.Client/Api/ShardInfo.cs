@@ -28,6 +28,9 @@ public sealed record ShardInfo(
     /// <summary>The shard's own entry in its <c>SHARDS</c>.</summary>
     public string Address { get; init; } = "";
 
+    /// <summary>The leader's <c>READER_ADDRESS</c>, as <c>host:port</c>; null if it has none.</summary>
+    public string? ReaderAddress { get; init; }
+
     /// <summary>Whether <c>kvstore shard convert</c> has let this cluster become the first shard.</summary>
     public bool IsConverted { get; init; }
 

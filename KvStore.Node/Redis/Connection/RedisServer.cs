@@ -56,6 +56,9 @@ internal sealed record RedisServer(
     /// <summary>How long a client may be idle before it is closed; 0 for any time.</summary>
     public int IdleTimeoutSeconds { get; set; } = Options.IdleTimeoutSeconds;
 
+    /// <summary>The IDs of the peers that are connected, but announced as down because they send nothing.</summary>
+    public IReadOnlyList<string> SilentPeers { get; set; } = [];
+
     public SlowLog SlowLog { get; } = new(Clock, Time);
 
     public LocalScriptCache LocalScripts { get; } = new();

@@ -1,17 +1,18 @@
+using KvStore.Node.Peers;
 using KvStore.Node.Replication;
 
 namespace KvStore.Node.Redis;
 
 /// <summary>
-/// Tells Redis clients about changes of membership. It publishes the events with which Sentinel announces a new or lost
-/// replica and sentinel, and disconnects every client when this node learns that it is not a voting member.
+/// Tells Redis clients about changes among the members. It publishes the events with which Sentinel announces a replica
+/// and a sentinel that is new, down or back, and disconnects every client when this node learns that it is not a voter.
 /// </summary>
 internal sealed class MembershipNotifier(RedisServer server)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
-    // The other members that clients know of. The address is null until this node has been connected to the member.
-    private readonly Dictionary<string, (Uri? Url, string? RunId)> _announced = [];
+    // The other members that clients know of. The address is null until a poll finds the member available.
+    private readonly Dictionary<string, Announcement> _announced = [];
 
     /// <summary>Runs until the node stops.</summary>
     public Task RunAsync(CancellationToken stopping) =>
@@ -61,29 +62,55 @@ internal sealed class MembershipNotifier(RedisServer server)
 
     private void AnnounceChanges(ReplicaStatus status, Uri leaderUrl)
     {
-        foreach (var (url, peer) in ReplicationView.GetConnectedVoters(server.Peers, status))
+        // A client reacts to an event by asking for the replicas, so that list changes first.
+        server.SilentPeers = FindSilentPeers();
+        var available = ReplicationView.GetAvailableVoters(server, status);
+        foreach (var (url, peer) in available)
         {
-            if (!_announced.ContainsKey(peer.NodeId))
+            var current = new Announcement(url, peer.StoreId, server.Peers.Find(peer.NodeId)?.Connection);
+            if (!_announced.TryGetValue(peer.NodeId, out var previous))
             {
                 Publish("+slave", "slave", url.Authority, url);
                 Publish("+sentinel", "sentinel", peer.StoreId ?? url.Authority, url);
             }
+            else if (previous.IsDown || (previous.Url is null && server.Statistics[Counter.SentinelLookups] > 0))
+            {
+                // A peer's first connection is news only if a client may have seen a list without it.
+                PublishState("-sdown", current);
+            }
+            else if (previous.Url is not null && previous.Connection != current.Connection)
+            {
+                // It was gone between two polls, and a client may have seen a list without it.
+                PublishState("+sdown", previous);
+                PublishState("-sdown", current);
+            }
 
-            _announced[peer.NodeId] = (url, peer.StoreId);
+            _announced[peer.NodeId] = current;
         }
 
-        foreach (var (id, (url, runId)) in _announced.Where(entry => !IsMember(entry.Key)).ToList())
+        // A leader that is down is announced once it has a successor, and so counts as a replica.
+        var missing = _announced.Keys.Except(available.Select(peer => peer.Status.NodeId));
+        foreach (var id in missing.Where(id => id != status.LeaderId).ToList())
         {
-            _announced.Remove(id);
-            if (url is not null)
+            if (_announced.Remove(id, out var previous) && !previous.IsDown)
             {
-                Publish("+sdown", "slave", url.Authority, url);
-                Publish("+sdown", "sentinel", runId ?? url.Authority, url);
+                PublishState("+sdown", previous);
+            }
+
+            if (status.Members.Any(member => member.NodeId == id && member.Role != MemberRole.Learner))
+            {
+                _announced[id] = previous with { Connection = null, IsDown = previous.Url is not null };
             }
         }
 
-        bool IsMember(string id) =>
-            status.Members.Any(member => member.NodeId == id && member.Role != MemberRole.Learner);
+        void PublishState(string channel, Announcement node)
+        {
+            if (node.Url is { } url)
+            {
+                Publish(channel, "slave", url.Authority, url);
+                Publish(channel, "sentinel", node.RunId ?? url.Authority, url);
+            }
+        }
 
         void Publish(string channel, string type, string name, Uri url)
         {
@@ -92,4 +119,21 @@ internal sealed class MembershipNotifier(RedisServer server)
             server.PubSub.Announce(channel, message);
         }
     }
+
+    // Silence counts up to the last bytes from any peer. A node that was itself held up thus blames nobody.
+    private List<string> FindSilentPeers()
+    {
+        var members = server.Peers.Members;
+        var latest = members.Max(peer => peer.Connection?.LastReceivedAt) ?? 0;
+        return
+        [
+            .. from peer in members
+               let receivedAt = peer.Connection?.LastReceivedAt ?? latest
+               where server.Time.GetElapsedTime(receivedAt, latest) > ConnectionSlot.SilenceTimeout
+               select peer.Id,
+        ];
+    }
+
+    private readonly record struct Announcement(
+        Uri? Url, string? RunId, PeerConnection? Connection, bool IsDown = false);
 }

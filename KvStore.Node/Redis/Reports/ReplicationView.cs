@@ -63,6 +63,11 @@ internal static class ReplicationView
            select (url, peer),
     ];
 
+    /// <summary>Returns the peers that a sentinel lists: the connected voters, except for silent followers.</summary>
+    public static List<(Uri Url, PeerStatus Status)> GetAvailableVoters(RedisServer server, ReplicaStatus status) =>
+        GetConnectedVoters(server.Peers, status)
+            .FindAll(peer => peer.Status.NodeId == status.LeaderId || !server.SilentPeers.Contains(peer.Status.NodeId));
+
     /// <summary>Returns whether a node is the leader, or a voter that is neither joining nor leaving.</summary>
     public static bool IsOffered(ReplicaStatus status, string nodeId) =>
         nodeId == status.LeaderId

@@ -33,7 +33,7 @@ internal static class SentinelCommands
 
         var status = server.Status;
         var self = new Instance(server.Url, status.StoreId, status.LastIndex, SinceContact: TimeSpan.Zero);
-        var peers = ReplicationView.GetConnectedVoters(server.Peers, status).ConvertAll(peer => new Instance(
+        var peers = ReplicationView.GetAvailableVoters(server, status).ConvertAll(peer => new Instance(
             peer.Url, peer.Status.StoreId, peer.Status.MatchIndex, peer.Status.SinceContact ?? TimeSpan.Zero));
         var leaderUrl = ReplicationView.FindLeaderUrl(server.Peers, status);
         var leader = status.IsWritableLeader ? self : peers.Find(peer => peer.Url == leaderUrl);

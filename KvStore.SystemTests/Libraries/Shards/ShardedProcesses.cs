@@ -19,6 +19,9 @@ internal sealed class ShardedProcesses : IAsyncDisposable
     /// <summary>The primary endpoints. Three have the keys <c>b</c>, <c>c</c> and <c>a</c>, in that order.</summary>
     public IReadOnlyList<NodeEndpoint> Primaries => [.. _shards.Select(shard => shard.Primary)];
 
+    /// <summary>Whether the nodes get a <c>READER_ADDRESS</c>.</summary>
+    public bool ListsReaders { get; init; }
+
     /// <summary>Starts some shards. They get slots only if they include the first.</summary>
     public async Task StartAsync(Range range)
     {
@@ -28,6 +31,7 @@ internal sealed class ShardedProcesses : IAsyncDisposable
         {
             shard.Nodes.Settings["SHARD"] = shard.Primary.Id;
             shard.Nodes.Settings["SHARDS"] = list.Contains(',') ? list : $"{list} 0-16383";
+            shard.Nodes.Settings["READER_ADDRESS"] = ListsReaders ? $"127.0.0.1:{shard.Primary.ReaderPort}" : "";
             await shard.Nodes.StartAsync();
             shard.Primary.Launch(commandPrefix: [], shard.Nodes.ToolVariables);
             await Eventually.IsTrueAsync(

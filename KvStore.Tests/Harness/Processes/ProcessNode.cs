@@ -12,6 +12,9 @@ internal sealed class ProcessNode(
 
     public string DataDirectory => dataDirectory;
 
+    /// <summary>The port of the reader endpoint, if the process is a proxy.</summary>
+    public int ReaderPort { get; } = FreePort.Next();
+
     /// <summary>The directory of the published node that the next start runs.</summary>
     public required string Build { get; set; }
 
@@ -43,6 +46,7 @@ internal sealed class ProcessNode(
                 ["DATA_DIR"] = dataDirectory,
                 ["ASPNETCORE_URLS"] = Url,
                 ["REDIS_PORT"] = $"{RedisPort}",
+                ["READER_PORT"] = $"{ReaderPort}",
             },
         };
         foreach (var (name, value) in variables.Concat(Clock.Variables))

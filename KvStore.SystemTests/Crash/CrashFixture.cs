@@ -16,6 +16,9 @@ public sealed class CrashFixture : IAsyncLifetime
     /// <summary>The cluster of the current round; null before the first.</summary>
     internal ProcessCluster? Cluster { get; private set; }
 
+    /// <summary>The proxy of that cluster, which no fault hits.</summary>
+    internal ProcessNode? Proxy { get; private set; }
+
     public async Task InitializeAsync() => _telemetry = await OtlpReceiver.StartAsync();
 
     public async Task DisposeAsync()
@@ -40,7 +43,11 @@ public sealed class CrashFixture : IAsyncLifetime
     /// <summary>Declares that the round has succeeded, and has ended all its faults.</summary>
     public void CompleteRound() => _isReusable = true;
 
-    private Task StopClusterAsync() => Cluster?.DisposeAsync().AsTask() ?? Task.CompletedTask;
+    private async Task StopClusterAsync()
+    {
+        await (Proxy?.DisposeAsync() ?? ValueTask.CompletedTask);
+        await (Cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
+    }
 
     private async Task StartClusterAsync()
     {
@@ -68,5 +75,13 @@ public sealed class CrashFixture : IAsyncLifetime
         await Cluster.StartAsync();
         Assert.All(Cluster.Nodes, node =>
             Assert.Contains("libfaketime", File.ReadAllText($"/proc/{node.ProcessId}/maps"), StringComparison.Ordinal));
+
+        // The proxy bypasses the links, so it still reaches a node that is cut off from its peers.
+        var network = Cluster.Network;
+        var settings = Cluster.Nodes.ToDictionary(
+            node => $"services__{new Uri(network.GetMemberUrl(node)).Host}__{node.Address.Scheme}__0",
+            node => node.Url);
+        settings["TLS_CA_CERT_FILE"] = Cluster.Certificates?.CaCertificateFile ?? "";
+        Proxy = await Cluster.StartProxyAsync(settings: settings);
     }
 }

@@ -85,6 +85,7 @@ public sealed class CrashRoundTests(CrashFixture fixture, ITestOutputHelper outp
         await using (history)
         {
             history.Start();
+            history.StartReaders(fixture.Proxy!.ReaderPort);
             await using var heavyClient = random.Next(3) == 0 ? HeavyClient.Start(Cluster) : null;
             await writers.WaitForCommittedAsync(100);
             await using var churn = changesMembers ? new MembershipChurn(Cluster, seed) : null;
@@ -102,6 +103,7 @@ public sealed class CrashRoundTests(CrashFixture fixture, ITestOutputHelper outp
 
             await HealAndRestoreMembersAsync();
             await writers.WaitForCommittedAsync(50);
+            await history.WaitForReadersAsync();
         }
 
         await WaitForCleanScrubAsync();

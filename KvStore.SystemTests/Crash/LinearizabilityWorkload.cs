@@ -15,9 +15,13 @@ internal sealed class LinearizabilityWorkload(ProcessCluster cluster, string key
 {
     private const int ClientCount = 10;
     private const int HttpClientCount = 5;
+    private const int ReaderCount = 3;
     private const int KeyCount = 4;
     private const int MaxThinkTimeMs = 40;
     private const int OperationsPerConnection = 1_000; // A RedisClient has a limited lifetime.
+
+    // Longer than any history, but a node that went by its own clock would expire the key after the largest clock jump.
+    private const string Ttl = "EX 1800";
 
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
 
@@ -26,6 +30,7 @@ internal sealed class LinearizabilityWorkload(ProcessCluster cluster, string key
     private Task _clients = Task.CompletedTask;
     private long _logicalClock;
     private int _redisReadCount;
+    private int _readerReadCount;
     private volatile bool _isStopping;
 
     private enum Status
@@ -41,7 +46,7 @@ internal sealed class LinearizabilityWorkload(ProcessCluster cluster, string key
     public string Summary =>
         $"{_history.Count(operation => operation.CompletedAt is not null)} completed operations, "
         + $"{_history.Count(operation => operation.CompletedAt is null)} with an unknown outcome, "
-        + $"{_redisReadCount} Redis reads";
+        + $"{_redisReadCount} Redis reads on the leader, {_readerReadCount} through the reader endpoint";
 
     // This key is only read and incremented.
     private string CounterKey => $"{keyPrefix}0";
@@ -51,6 +56,19 @@ internal sealed class LinearizabilityWorkload(ProcessCluster cluster, string key
         var random = new Random((seed * ClientCount) + client);
         return client < HttpClientCount ? RunHttpClientAsync(client, random) : RunRedisClientAsync(client, random);
     }));
+
+    /// <summary>Adds clients of a proxy's reader endpoint. Call it after <see cref="Start"/>.</summary>
+    public void StartReaders(int port) => _clients = Task.WhenAll(Enumerable.Range(0, ReaderCount)
+        .Select(reader => RunReaderAsync(port, new Random((seed * ReaderCount) + reader)))
+        .Append(_clients));
+
+    /// <summary>Waits for further reads through the reader endpoint, since failed ones are in no history.</summary>
+    public Task WaitForReadersAsync()
+    {
+        var target = Volatile.Read(ref _readerReadCount) + (ReaderCount * KeyCount);
+        return Eventually.IsTrueAsync(
+            "reads through the reader endpoint", () => Task.FromResult(Volatile.Read(ref _readerReadCount) >= target));
+    }
 
     /// <summary>Returns a description of every violation of linearizability or of monotonic reads.</summary>
     public IEnumerable<string> FindViolations() => _sessionViolations.Concat(
@@ -202,8 +220,9 @@ internal sealed class LinearizabilityWorkload(ProcessCluster cluster, string key
             _ => $"GET {operation.Key}",
         },
         OperationKind.Increment => $"INCR {operation.Key}",
-        OperationKind.CompareAndSet => $"SET {operation.Key} \"{operation.Value}\" IFEQ \"{operation.Expected}\"",
-        _ => $"SET {operation.Key} \"{operation.Value}\"",
+        OperationKind.CompareAndSet =>
+            $"SET {operation.Key} \"{operation.Value}\" IFEQ \"{operation.Expected}\" {Ttl}",
+        _ => $"SET {operation.Key} \"{operation.Value}\" {Ttl}",
     };
 
     private static Response ParseReply(OperationKind kind, string reply) => reply switch
@@ -277,6 +296,23 @@ internal sealed class LinearizabilityWorkload(ProcessCluster cluster, string key
             lastSeen[key] = response.Status == Status.Succeeded ? value ?? response.Value : null;
             Interlocked.Add(ref _redisReadCount, kind == OperationKind.Read ? 1 : 0);
             await Task.Delay(random.Next(MaxThinkTimeMs));
+        }
+    }
+
+    private async Task RunReaderAsync(int port, Random random)
+    {
+        while (!_isStopping)
+        {
+            using var redis = await RedisClient.ConnectAsync(port);
+            for (var isAnswered = true; isAnswered && !_isStopping;)
+            {
+                redis.RenewDeadline();
+                var key = $"{keyPrefix}{random.Next(KeyCount)}";
+                var read = new Operation(key, OperationKind.Read, null, null, Tick(), CompletedAt: null);
+                isAnswered = Record(read, await ExecuteAsync(redis, read, random));
+                Interlocked.Add(ref _readerReadCount, isAnswered ? 1 : 0);
+                await Task.Delay(random.Next(MaxThinkTimeMs));
+            }
         }
     }
 

@@ -104,7 +104,8 @@ internal sealed class ProcessCluster : Cluster<ProcessNode>, IAsyncDisposable
 
     /// <summary>Starts a local proxy without TLS, and waits until it is ready. The caller disposes it.</summary>
     /// <param name="build">The proxy's release; null for <see cref="Build"/>.</param>
-    public async Task<ProcessNode> StartProxyAsync(string? build = null)
+    /// <param name="settings">Further environment variables.</param>
+    public async Task<ProcessNode> StartProxyAsync(string? build = null, Dictionary<string, string>? settings = null)
     {
         const string Id = "primary";
         var address = new Uri($"http://127.0.0.1:{FreePort.Next()}");
@@ -115,7 +116,7 @@ internal sealed class ProcessCluster : Cluster<ProcessNode>, IAsyncDisposable
         };
         try
         {
-            proxy.Launch(commandPrefix: [], ToolVariables);
+            proxy.Launch(commandPrefix: [], ToolVariables.Concat(settings ?? []));
             await proxy.GetJsonAsync("/ready");
             return proxy;
         }

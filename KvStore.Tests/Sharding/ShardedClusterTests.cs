@@ -137,7 +137,7 @@ public sealed class ShardedClusterTests(ThreeShards shards) : IClassFixture<Thre
     }
 
     [Fact]
-    public async Task A_follower_leaves_a_read_with_the_token_of_another_shard_to_its_leader()
+    public async Task A_follower_answers_a_read_with_the_token_of_another_shard_with_the_latest_write()
     {
         using var handler = new SocketsHttpHandler { AllowAutoRedirect = false, UseProxy = false };
         using var client = new HttpClient(handler) { BaseAddress = Second.Nodes.Followers[0].Client.BaseAddress };
@@ -148,7 +148,9 @@ public sealed class ShardedClusterTests(ThreeShards shards) : IClassFixture<Thre
             status => $"{status}",
             "the follower to have the slots");
 
-        Assert.Equal(HttpStatusCode.TemporaryRedirect, answer);
+        Assert.Equal(HttpStatusCode.NotFound, answer);
+        (await Second.Primary.Client.PutKeyAsync("{c}latest", "v")).AssertOk();
+        Assert.Equal("v", (await client.GetJsonAsync("/keys/{c}latest?after=1-1@shard3")).GetString("value"));
     }
 
     [Fact]

@@ -48,19 +48,33 @@ public sealed class SessionTests(SessionTests.LaggingCluster fixture) : IClassFi
     }
 
     [Fact]
-    public async Task The_leader_serves_a_linearizable_read_and_followers_redirect_to_it()
+    public async Task Every_node_answers_a_linearizable_read_itself_with_the_latest_write()
+    {
+        using var handler = new SocketsHttpHandler { AllowAutoRedirect = false };
+        foreach (var node in _cluster.Nodes)
+        {
+            using var client = new HttpClient(handler, disposeHandler: false) { BaseAddress = node.Address };
+            (await _cluster.Client.PutKeyAsync("latest", node.Id)).AssertOk();
+
+            Assert.Equal(node.Id, (await client.GetJsonAsync("/keys/latest?latest=true")).GetString("value"));
+        }
+    }
+
+    [Fact]
+    public async Task A_paused_follower_redirects_a_linearizable_read_to_the_leader()
     {
         const string Target = "/keys/a%2Fb%20c?latest=true";
-        var follower = _cluster.Followers[0];
-        (await _cluster.Client.PutKeyAsync("a/b c", "v")).AssertOk();
-        Assert.Equal("v", (await _cluster.Client.GetJsonAsync(Target)).GetString("value"));
+        await using var cluster = await TestCluster.StartAsync(new() { Size = 3, Secret = "a-secret-for-tests" });
+        var follower = cluster.Followers[0];
+        await cluster.PauseReplicationAsync(follower.Id);
+        (await cluster.Client.PutKeyAsync("a/b c", "v")).AssertOk();
 
         using var handler = new SocketsHttpHandler { AllowAutoRedirect = false };
         using var client = new HttpClient(handler) { BaseAddress = follower.Address };
         var redirect = await client.FetchAsync(Target);
 
-        Assert.Equal(_cluster.Leader.Url, redirect.AssertProblem(HttpStatusCode.TemporaryRedirect).GetString("leader"));
-        Assert.Equal($"{_cluster.Leader.Url}{Target}", redirect.Headers.Location!.OriginalString);
+        Assert.Equal(cluster.Leader.Url, redirect.AssertProblem(HttpStatusCode.TemporaryRedirect).GetString("leader"));
+        Assert.Equal($"{cluster.Leader.Url}{Target}", redirect.Headers.Location!.OriginalString);
         Assert.Equal("v", (await follower.Client.GetJsonAsync(Target)).GetString("value"));
     }
 
@@ -71,8 +85,11 @@ public sealed class SessionTests(SessionTests.LaggingCluster fixture) : IClassFi
         (await _cluster.Client.PutKeyAsync("lost", "v")).AssertOk();
 
         (await _cluster.Client.FetchAsync("/keys/lost?after=0-1")).AssertProblem(HttpStatusCode.Gone);
-        (await _cluster.Client.FetchAsync("/keys/lost?latest=true&after=0-1")).AssertProblem(HttpStatusCode.Gone);
         (await _cluster.Client.FetchAsync("/state?after=0-1")).AssertProblem(HttpStatusCode.Gone);
+        foreach (var node in _cluster.Nodes)
+        {
+            (await node.Client.FetchAsync("/keys/lost?latest=true&after=0-1")).AssertProblem(HttpStatusCode.Gone);
+        }
 
         var write = await _cluster.Client.PostAsync("/keys?after=0-1", new { key = "lost", value = "w" });
         Assert.Equal("rejected", write.AssertProblem(HttpStatusCode.Gone).GetString("outcome"));

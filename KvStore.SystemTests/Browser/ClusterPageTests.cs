@@ -37,6 +37,20 @@ public sealed class ClusterPageTests : BrowserTest
     }
 
     [Fact]
+    public async Task A_card_displays_the_share_of_the_reads_that_its_node_has_served()
+    {
+        var page = await OpenPageAsync();
+        var follower = Cluster.Followers[0];
+        await Expect(GetNodeCard(page, follower.Id).Locator(".reads")).ToHaveTextAsync("No recent reads");
+
+        (await follower.Client.FetchAsync("/keys/none?latest=true")).AssertKeyNotFound();
+
+        await Expect(GetNodeCard(page, follower.Id).Locator(".reads")).ToHaveTextAsync("100 % of reads");
+        await Expect(GetNodeCard(page, "leader").Locator(".reads")).ToHaveTextAsync("0 % of reads");
+        Assert.Empty(BrowserErrors);
+    }
+
+    [Fact]
     public async Task The_sliders_work_with_the_keyboard_and_a_failover_displays_its_timeline()
     {
         var page = await OpenPageAsync();

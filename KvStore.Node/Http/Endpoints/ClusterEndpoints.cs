@@ -2,6 +2,7 @@ using KvStore.Client;
 using KvStore.Node.Backups;
 using KvStore.Node.Configuration;
 using KvStore.Node.Peers;
+using KvStore.Node.Redis;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
@@ -146,7 +147,8 @@ internal static class ClusterEndpoints
         Alarms alarms,
         DirectorySize directorySize,
         Volume volume,
-        BackupService backups)
+        BackupService backups,
+        ServerStatistics statistics)
     {
         // Measuring a follower's lag may read the log from disk, so the replication loop only prepares the readers.
         var (status, lagReaders, lastFailover) = await loop.QueryAsync(replica =>
@@ -186,6 +188,7 @@ internal static class ClusterEndpoints
             LastFailover = lastFailover,
             SimulatedLag = status.SimulatedLag,
             WriteQuorumIsDefault = status.Settings?.IsWriteQuorumDefault,
+            ClientReads = statistics.GetClientReadsSinceStart(),
         });
     }
 

@@ -1,6 +1,7 @@
 using System.IO.Hashing;
 using System.Runtime.InteropServices;
 using KvStore.Client;
+using KvStore.Node.Redis;
 using KvStore.Node.Replication;
 using KvStore.Node.Runtime;
 using KvStore.Node.Sharding;
@@ -57,7 +58,7 @@ internal static class ReadEndpoints
     }
 
     private static async ValueTask<IResult> GetKeyAsync(
-        HttpContext context, string? latest, ReadExecutor reads, ClusterTime clock)
+        HttpContext context, string? latest, ReadExecutor reads, ClusterTime clock, ServerStatistics statistics)
     {
         if (latest is not (null or "true" or "false"))
         {
@@ -97,6 +98,7 @@ internal static class ReadEndpoints
 
         var result = read.Result.GetValueOrDefault();
         SessionToken.ThrowIfReadFailed(outcome, sessionPosition, context);
+        statistics.Add(Counter.HttpKeyReads);
         if (caller.Refresh())
         {
             _ = caller.SelectDatabase();

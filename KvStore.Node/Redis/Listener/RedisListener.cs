@@ -33,6 +33,11 @@ internal sealed class RedisListener(RedisServer server, ListenerFactory listener
             server.Statistics.GetCallsSinceStart,
             "{command}",
             "Commands that were executed for Redis clients.");
+        server.Metrics.Meter.CreateObservableCounter(
+            "kvstore.client.reads",
+            server.Statistics.GetClientReadsSinceStart,
+            "{read}",
+            "Read-only Redis commands and HTTP reads of a key that this node has served.");
         if (server.Options.RedisPort is not { } port)
         {
             return;

@@ -12,4 +12,5 @@ internal enum Counter
     SentinelLookups,
     KeyspaceHits,
     KeyspaceMisses,
+    HttpKeyReads,
 }

@@ -87,6 +87,13 @@ internal sealed class ServerStatistics : IDisposable
     /// <summary>Returns the number of calls of all commands, including those before a <see cref="Reset"/>.</summary>
     public long GetCallsSinceStart() => _commands.All.Sum(command => Sum(GetSlot(command) + CallsSlot));
 
+    /// <summary>Returns the number of read-only commands and HTTP reads of a key, regardless of resets.</summary>
+    public long GetClientReadsSinceStart()
+    {
+        var readCommands = _commands.All.Where(command => command.Has(CommandFlags.ReadOnly));
+        return readCommands.Sum(command => Sum(GetSlot(command) + CallsSlot)) + Sum((int)Counter.HttpKeyReads);
+    }
+
     public void Add(Counter counter, long count = 1) => Interlocked.Add(ref GetLocalSlots()[(int)counter], count);
 
     /// <summary>Records key lookups for <c>keyspace_hits</c> and <c>keyspace_misses</c>.</summary>

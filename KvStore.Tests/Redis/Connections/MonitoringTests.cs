@@ -105,6 +105,23 @@ public sealed class MonitoringTests(FlushableCluster cluster)
     }
 
     [Fact]
+    public async Task A_node_counts_the_reads_that_it_has_served_over_Redis_and_HTTP()
+    {
+        await using var own = await TestCluster.StartAsync(new() { Size = 2 });
+        var follower = own.Followers[0].Client;
+        using var client = await RedisClient.ConnectAsync(own.Leader.RedisPort);
+        await client.ExecutePipelineAsync("SET a 1", "GET a", "MGET a b", "PING", "CONFIG RESETSTAT");
+        (await own.Client.GetKeyAsync("b")).AssertKeyNotFound();
+        (await follower.FetchAsync("/keys/a?latest=true")).AssertOk();
+
+        var metrics = await own.Client.GetStringAsync(new Uri("/metrics", UriKind.Relative));
+
+        Assert.Matches(@"\nkvstore_client_reads_total(\{.*\})? 3\b", metrics);
+        Assert.Equal(3, (await own.Client.GetJsonAsync("/replication")).GetInt64("client_reads"));
+        Assert.Equal(1, (await follower.GetJsonAsync("/replication")).GetInt64("client_reads"));
+    }
+
+    [Fact]
     public async Task The_slow_log_keeps_as_many_entries_as_configured()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));

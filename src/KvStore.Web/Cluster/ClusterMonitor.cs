@@ -44,6 +44,9 @@ internal sealed class ClusterMonitor : BackgroundService
     /// <summary>The measured and expected latency of each write quorum.</summary>
     public QuorumLatencyTracker Latencies { get; } = new();
 
+    /// <summary>Each node's share of the recent reads.</summary>
+    public ReadShareTracker ReadShares { get; } = new();
+
     private bool IsShown =>
         Changed is not null || Stopwatch.GetElapsedTime(Volatile.Read(ref _shownAt)) < IdlePollInterval;
 
@@ -71,6 +74,7 @@ internal sealed class ClusterMonitor : BackgroundService
             await Task.Delay(PollInterval, stoppingToken);
             Current = BuildView(Current);
             Latencies.Update(Current);
+            ReadShares.Update(Current, DateTimeOffset.UtcNow);
             lock (_failoverLock)
             {
                 Failover.Update(Current, DateTimeOffset.UtcNow);

@@ -72,6 +72,9 @@ public sealed class ClusterMonitorTests : IAsyncLifetime
         Assert.NotNull(probe.GetRead(follower, ReadConsistency.Session)!.Error); // It fails rather than being stale.
         var latest = probe.GetRead(follower, ReadConsistency.Latest)!;
         Assert.Equal(("new", "leader"), (latest.Found?.Value, latest.RedirectedTo));
+        var unpaused = probe.GetRead(view.Nodes[2], ReadConsistency.Latest)!;
+        Assert.Equal("new", unpaused.Found?.Value);
+        Assert.Null(unpaused.RedirectedTo);
 
         await SetPausedAsync(false);
         await _web.WaitForViewAsync(

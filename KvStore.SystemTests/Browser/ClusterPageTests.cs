@@ -21,6 +21,10 @@ public sealed class ClusterPageTests : BrowserTest
         await page.GetByLabel("Value").FillAsync("Paris");
         await page.Keyboard.PressAsync("Enter");
         await Expect(page.GetByRole(AriaRole.Row).Filter(new() { HasText = "follower2" })).ToContainTextAsync("stale");
+        await Expect(GetLatestRead(page, "follower2")).ToContainTextAsync("→ Paris");
+        await Expect(GetLatestRead(page, "follower1")).ToHaveTextAsync(new Regex(@"^\s*Paris, [\d.]+ m?s\s+trace"));
+        await Expect(GetLatestRead(page, "follower1").GetByRole(AriaRole.Link))
+            .ToHaveAttributeAsync("href", new Regex("^http://aspire.example/traces/detail/[0-9a-f]{32}$"));
         await Expect(page.GetByText("3 of 5 followers acknowledged the write")).ToBeVisibleAsync();
         await Expect(page.Locator(".timeline .quorum span")).ToHaveCountAsync(1);
         await Expect(page.Locator(".acknowledgement:has-text('3rd')")).ToHaveCountAsync(1);
@@ -127,6 +131,9 @@ public sealed class ClusterPageTests : BrowserTest
                 "[...document.querySelectorAll('html, .node')].every(e => e.scrollWidth <= e.clientWidth)"));
         }
     }
+
+    private static ILocator GetLatestRead(IPage page, string node) =>
+        page.GetByRole(AriaRole.Row).Filter(new() { HasText = node }).Locator("td").Nth(1);
 
     private static ILocator GetSlider(IPage page, string name) =>
         page.GetByRole(AriaRole.Slider, new() { Name = name });

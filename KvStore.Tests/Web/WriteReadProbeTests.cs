@@ -7,7 +7,7 @@ namespace KvStore.Tests.Web;
 public sealed class WriteReadProbeTests
 {
     [Fact]
-    public async Task The_write_is_traced_and_the_reads_are_not()
+    public async Task The_write_and_the_latest_reads_are_traced_and_local_reads_are_not()
     {
         using var nodes = new StubNodes(
             (_, request) => request == "POST /keys" ? new { version = 1 } : Text("k", "v", 1));
@@ -16,6 +16,8 @@ public sealed class WriteReadProbeTests
 
         Assert.Matches("^00-[0-9a-f]{32}-[0-9a-f]{16}-01$", nodes.TraceParents["POST /keys"]);
         Assert.EndsWith("-00", nodes.TraceParents["GET /keys/k"], StringComparison.Ordinal);
+        var traceIds = probe.Nodes.Select(node => probe.GetRead(node, ReadConsistency.Latest)!.TraceId);
+        Assert.Matches($"^00-({string.Join('|', traceIds)})-.*-01$", nodes.TraceParents["GET /keys/k?latest=true"]);
     }
 
     [Fact]

@@ -145,10 +145,17 @@ public sealed class NodeClient(HttpMessageInvoker http)
     /// <param name="node">The node's address.</param>
     /// <param name="key">The key. A URL's path cannot hold <c>.</c> or <c>..</c>.</param>
     /// <param name="query">Selects the consistency: empty (local), <c>?after=TOKEN</c> or <c>?latest=true</c>.</param>
+    /// <param name="traceId">The ID of a trace in which the node records the read, or null.</param>
     /// <param name="cancellationToken">Cancels the request.</param>
-    public async Task<TextValue> ReadAsync(Uri node, string key, string query, CancellationToken cancellationToken)
+    public async Task<TextValue> ReadAsync(
+        Uri node, string key, string query, ActivityTraceId? traceId, CancellationToken cancellationToken)
     {
         var request = Get(node, $"/keys/{Uri.EscapeDataString(key)}{query}");
+        if (traceId is { } id)
+        {
+            SetTraceParent(request, id, ActivityTraceFlags.Recorded);
+        }
+
         var value = await SendAsync<TextValue>(request, OperationTimeout, cancellationToken);
         return value.Key == key
             ? value

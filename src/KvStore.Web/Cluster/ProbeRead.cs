@@ -7,4 +7,6 @@ namespace KvStore.Web.Cluster;
 /// <param name="Latency">How long the read took, including any redirect.</param>
 /// <param name="Error">Why the read failed, or null if it succeeded.</param>
 /// <param name="RedirectedTo">The leader's name if the node redirected the read, otherwise null.</param>
-internal sealed record ProbeRead(TextValue? Found, TimeSpan Latency, string? Error, string? RedirectedTo);
+/// <param name="TraceId">The ID of the read's trace, or null if it was not traced.</param>
+internal sealed record ProbeRead(
+    TextValue? Found, TimeSpan Latency, string? Error, string? RedirectedTo, ActivityTraceId? TraceId);

@@ -94,26 +94,27 @@ internal sealed class WriteReadProbe(
             ReadConsistency.Latest => "?latest=true",
             _ => "",
         };
+        ActivityTraceId? traceId = consistency == ReadConsistency.Latest ? ActivityTraceId.CreateRandom() : null;
         string? redirectedTo = null;
         try
         {
             TextValue? found;
             try
             {
-                found = await client.ReadAsync(node.Address, key, query, cancellationToken);
+                found = await client.ReadAsync(node.Address, key, query, traceId, cancellationToken);
             }
             catch (NodeException e) when (e.StatusCode == HttpStatusCode.TemporaryRedirect && view.Leader is not null)
             {
                 redirectedTo = view.Leader.Id;
-                found = await client.ReadAsync(view.Leader.Address, key, query, cancellationToken);
+                found = await client.ReadAsync(view.Leader.Address, key, query, traceId, cancellationToken);
             }
 
-            return new ProbeRead(found, Stopwatch.GetElapsedTime(start), Error: null, redirectedTo);
+            return new ProbeRead(found, Stopwatch.GetElapsedTime(start), Error: null, redirectedTo, traceId);
         }
         catch (NodeException e)
         {
             var error = e.StatusCode == HttpStatusCode.NotFound ? null : e.Message;
-            return new ProbeRead(Found: null, Stopwatch.GetElapsedTime(start), error, redirectedTo);
+            return new ProbeRead(Found: null, Stopwatch.GetElapsedTime(start), error, redirectedTo, traceId);
         }
     }
 }

@@ -57,11 +57,16 @@ public sealed partial class DocumentationExampleTests(AppHostFixture fixture, IT
 
     private string MapPort(Match port)
     {
+        if (port.Value == "6391")
+        {
+            return $"{Cluster.ReaderPort}";
+        }
+
         var node = port.Value[2] == '9' ? Cluster.Primary : Cluster.Nodes[port.Value[3] - '0'];
         return $"{(port.Value[0] == '8' ? node.Address.Port : node.RedisPort)}";
     }
 
-    [GeneratedRegex(@"\b((800|638)[0-5]|8090|6390)\b")]
+    [GeneratedRegex(@"\b((800|638)[0-5]|8090|639[01])\b")]
     private static partial Regex Port();
 
     // Matches a command with its output, or an instruction to press Start in the dashboard.

@@ -88,6 +88,13 @@ public sealed class ReaderEndpointTests(ReaderScenario shared) : IClassFixture<R
         await shared.Proxy.ExecuteAsync("SET cached 1");
 
         Assert.Equal(">2 $10 invalidate *1 $6 cached", await client.ReadReplyAsync());
+    }
+
+    [Fact]
+    public async Task A_redirect_to_an_unknown_client_is_an_error()
+    {
+        using var client = await shared.ConnectAsync();
+
         Assert.StartsWith("-ERR The client ID", await client.ExecuteAsync("CLIENT TRACKING ON REDIRECT 987654"));
     }
 

@@ -47,7 +47,7 @@ public sealed class ReaderFailoverTests : IAsyncLifetime
         await Cluster.PauseReplicationAsync("follower1");
         await Cluster.PauseReplicationAsync("follower2");
         await WaitForNodesAsync([first, second], "leader", "leader");
-        await Cluster.ResumeReplicationAsync("follower1");
+        await Cluster.PostAdminAsync("/admin/replication/follower1/resume");
         await WaitForNodesAsync([first, second], "follower1", "follower1");
         await Cluster.ResumeReplicationAsync("follower2");
         await WaitForNodesAsync([first, second], "follower1", "follower2");

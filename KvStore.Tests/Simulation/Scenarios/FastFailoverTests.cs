@@ -7,6 +7,26 @@ namespace KvStore.Tests.Simulation;
 /// <summary>How soon a failed leader is replaced, in virtual time, and that a working one is not (Rule 2).</summary>
 public sealed class FastFailoverTests
 {
+    [Fact]
+    public void The_preferred_leader_wins_after_a_restart_in_which_the_nodes_connect_slowly()
+    {
+        var cluster = new Scenario(writeQuorum: null, nodeCount: 3);
+        string[] nodes = ["leader", "follower1", "follower2"];
+        cluster.Crash(nodes);
+        cluster.KeepOnlyLinks(isSilent: false);
+        Array.ForEach(nodes, cluster.Start);
+        cluster.Wait(4);
+
+        cluster.Heal();
+        cluster.KeepOnlyLinks(isSilent: false, ("follower1", "follower2"));
+        cluster.WaitUntil(() => cluster.GetRaft("follower1").FindPeer("follower2")!.IsConnected);
+        cluster.Wait(0.3);
+        cluster.Heal();
+        cluster.Wait(10);
+
+        Assert.Equal(("leader", 2), (cluster.Leader, cluster.GetRaft("leader").Term));
+    }
+
     [Theory]
     [InlineData(3, false, 0.15)]
     [InlineData(6, false, 0.15)]

@@ -101,6 +101,20 @@ internal sealed class ElectionTimer(RaftState state)
         Reset(NoLeaderTimeout);
     }
 
+    /// <summary>
+    /// Renews the preferred leader's head start if most of it has passed before any election was possible. On a busy
+    /// machine, nodes that start together take seconds to connect. Another would win, only to hand over again.
+    /// </summary>
+    public void OnFirstMajorityConnected()
+    {
+        var isStarting = LeaderSeenAt == TimeSpan.MinValue;
+        var awaitsPreferred = state is { PreferredLeaderId: not null, IsPreferredLeader: false };
+        if (isStarting && awaitsPreferred && NextPreVoteAt <= state.Now + MaxPreVoteInterval)
+        {
+            Reset(NoLeaderTimeout);
+        }
+    }
+
     /// <summary>Starts over with more jitter, because the candidates may have been too close together.</summary>
     public void OnCampaignFailed()
     {

@@ -16,6 +16,8 @@ internal sealed class PreVoting(
     // to an earlier process of this node is not taken for a recent one.
     private readonly long _requestIdBase = state.Random.NextInt64(1L << 48);
 
+    private bool _hasConnectedToMajority;
+
     /// <summary>Whether enough nodes have recently responded to pre-votes to form an election quorum.</summary>
     public bool HasActiveMajority => state.Quorum.CanElect(GetRecentPreVotes().Select(preVote => preVote.Peer));
 
@@ -84,6 +86,12 @@ internal sealed class PreVoting(
         if (!peer.IsConnected)
         {
             state.Cooldowns.OnDisconnected(peer);
+        }
+
+        if (!_hasConnectedToMajority && state.Quorum.CanElect(state.Peers.Where(static other => other.IsConnected)))
+        {
+            _hasConnectedToMajority = true;
+            timer.OnFirstMajorityConnected();
         }
 
         // A former leader that keeps connecting and disconnecting must not postpone the election each time.

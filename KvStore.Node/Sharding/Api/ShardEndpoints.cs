@@ -42,7 +42,7 @@ internal static class ShardEndpoints
         SlotMap? map = null;
         var keyCount = 0L;
         var read = await reads.ReadAsync(Read, ReadConsistency.Linearizable);
-        if (read.Outcome != ReadOutcome.Ready)
+        if (read is not { Outcome: ReadOutcome.Ready, Ticket.IsLeader: true })
         {
             return ApiProblem.Unavailable("The node cannot confirm that it leads. Try again.").AsNotLeader();
         }

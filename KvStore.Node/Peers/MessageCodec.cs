@@ -345,6 +345,8 @@ internal static class MessageCodec
         {
             ClusterId = fields.Sender.ClusterId,
             Term = fields.Sender.Term,
+            StoreId = fields.Sender.StoreId,
+            CommitIndex = fields.Sender.CommitIndex,
             Accesses = fields.Accesses,
         };
 
@@ -352,6 +354,7 @@ internal static class MessageCodec
     {
         ClusterId = fields.Sender.ClusterId,
         Term = fields.Sender.Term,
+        StoreId = fields.Sender.StoreId,
         CommitIndex = fields.Sender.CommitIndex,
         IsRefused = fields.IsRefused,
         TimeUs = fields.TimeUs,

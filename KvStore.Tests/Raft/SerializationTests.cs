@@ -136,6 +136,17 @@ public sealed class SerializationTests
                 LeaseRequestMs = 11,
             },
             ProtobufFrame(39, "100A180822010A2803300138014006486450015801600B")),
+        ["ReadIndexRequest as JSON"] = (
+            new ReadIndexRequest(42, ReadIndexKind.Scripts) { Accesses = [1], Scripts = [new("ab", [1, 2], true)] },
+            JsonFrame(22, """
+                "Id":42,"Kind":4,"Accesses":[1],"Scripts":[{"Sha1":"ab","Source":"AQI=","IsEvictable":true}],
+                """)),
+        ["ReadIndexRequest as protobuf"] = (
+            new ReadIndexRequest(42, ReadIndexKind.SafeTime) { Accesses = [1] },
+            ProtobufFrame(54, "102A180322080100000000000000")),
+        ["ReadIndexResponse as protobuf"] = (
+            new ReadIndexResponse(42) { IsRefused = true, TimeUs = 100, LastIndex = 10, SafeTimeMs = 9 },
+            ProtobufFrame(55, "102A18012064280A3009")),
     };
 
     public static TheoryData<string> SampleNames => [.. Samples.Keys];

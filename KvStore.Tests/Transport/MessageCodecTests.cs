@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Text.Json;
 using KvStore.Node.Peers;
+using KvStore.Node.Replication;
 using KvStore.Resp;
 
 namespace KvStore.Tests.Transport;
@@ -32,6 +33,9 @@ public sealed class MessageCodecTests
         new AppendResponse(8, 5, null),
         new PreVote(new LogPosition(2, 9), 11),
         new Rejected("No.", IsStaleStore: true),
+        new ReadIndexRequest(42, ReadIndexKind.SafeTime) { Accesses = [1, ulong.MaxValue] },
+        new ReadIndexRequest(42, ReadIndexKind.Scripts) { Scripts = [new("ab", [1, 2], IsEvictable: false)] },
+        new ReadIndexResponse(42) { IsRefused = true, TimeUs = 1_760_000_000_000_000, LastIndex = 9, SafeTimeMs = 7 },
     ];
 
     public static TheoryData<int> MessageIndexes => [.. Enumerable.Range(0, Messages.Length)];
@@ -98,6 +102,8 @@ public sealed class MessageCodecTests
     [Theory]
     [InlineData(38, "")] // AppendEntries in protobuf, without its sender.
     [InlineData(39, "")] // AppendResponse, likewise.
+    [InlineData(54, "")] // ReadIndexRequest, likewise.
+    [InlineData(55, "")] // ReadIndexResponse, likewise.
     [InlineData(32, "\n\0")] // A kind that has no protobuf form.
     [InlineData(0, "null")]
     public void A_frame_without_a_message_is_malformed(byte kind, string fields) =>

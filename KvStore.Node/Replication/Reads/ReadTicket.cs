@@ -35,14 +35,16 @@ internal readonly struct ReadTicket
     /// <summary>Starts a read of the log tail at the leader's time. This node's clock plays no part.</summary>
     /// <remarks>
     /// The log may have grown since the leader's response. A later write may have found more keys expired, so the read
-    /// then takes place at the time of that write.
+    /// then takes place at the time of that write. An earlier write does not count: it may be a previous leader's,
+    /// whose time was ahead, and the present leader can still renew a key that had expired by then.
     /// </remarks>
     public ReadTicket(ReadIndex index, LogEnd logEnd)
     {
         Index = index;
         _logEnd = logEnd;
-        NowUs = Math.Max(index.Leader.TimeUs, logEnd.WriteTimeMs * 1_000);
-        SafeTimeMs = Math.Max(index.Leader.SafeTimeMs, logEnd.WriteTimeMs);
+        var laterWriteMs = logEnd.WriteIndex > index.Leader.LastIndex ? logEnd.WriteTimeMs : 0;
+        NowUs = Math.Max(index.Leader.TimeUs, laterWriteMs * 1_000);
+        SafeTimeMs = Math.Max(index.Leader.SafeTimeMs, laterWriteMs);
     }
 
     /// <summary>The index under which the read runs, if any.</summary>

@@ -249,6 +249,11 @@ internal static class Simulation
             new SimulatedScanClient(world).Start();
         }
 
+        if (world.Workloads.Contains(Workload.FollowerReads))
+        {
+            new SimulatedReader(world).Start();
+        }
+
         if (world.Workloads.Contains(Workload.Renewals))
         {
             new SimulatedLockClient(world, isField: false).Start();

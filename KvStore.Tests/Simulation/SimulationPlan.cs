@@ -71,7 +71,7 @@ internal sealed record SimulationPlan
     {
         var random = CreateRandom(seed);
         var nodeCount = random.OneIn(4) ? random.Pick(3, 5, 6) : random.Next(MinNodeCount, MaxNodeCount + 1);
-        var faults = PickSubset<Fault>(random, share: random.Pick(0.2, 0.5, 0.5, 0.9));
+        var faults = PickSubset(random, Enum.GetValues<Fault>(), share: random.Pick(0.2, 0.5, 0.5, 0.9));
         var spareCount = faults.Contains(Fault.MembershipChange)
             ? Math.Min(random.Pick(1, 2, 3, 8), MaxNodeCount - nodeCount)
             : 0;
@@ -80,7 +80,7 @@ internal sealed record SimulationPlan
             Seed = seed,
             NodeCount = nodeCount,
             SpareCount = spareCount,
-            Workloads = PickSubset<Workload>(random, share: random.Pick(0.3, 0.6, 0.9)),
+            Workloads = PickWorkloads(random, seed),
             Faults = faults,
             Schedule = CreateSchedule(random, faults, nodeCount + spareCount),
             HasShortLog = random.OneIn(faults.Contains(Fault.InterruptedSnapshots) ? 3 : 8),
@@ -99,7 +99,7 @@ internal sealed record SimulationPlan
             NodeCount = nodeCount,
             SpareCount = Math.Min(plan.SpareCount, 1),
             Workloads = plan.Workloads
-                .Intersect([Workload.Backups, Workload.Eviction, Workload.StateComparison])
+                .Intersect([Workload.Backups, Workload.Eviction, Workload.StateComparison, Workload.FollowerReads])
                 .ToHashSet(),
             Schedule = CreateSchedule(random, [.. plan.Faults], nodeCount),
         };
@@ -154,8 +154,15 @@ internal sealed record SimulationPlan
 
     private static T[] Only<T>(T item, bool when) => when ? [item] : [];
 
-    private static HashSet<T> PickSubset<T>(Random random, double share)
-        where T : struct, Enum => [.. Enum.GetValues<T>().Where(_ => random.NextDouble() < share)];
+    // Follower reads take no random number, which would change the faults of the seeds that tests and docs name.
+    private static HashSet<Workload> PickWorkloads(Random random, int seed) =>
+    [
+        .. PickSubset(random, Enum.GetValues<Workload>().Except([Workload.FollowerReads]), random.Pick(0.3, 0.6, 0.9)),
+        .. Only(Workload.FollowerReads, when: seed % 3 == 2),
+    ];
+
+    private static HashSet<T> PickSubset<T>(Random random, IEnumerable<T> items, double share) =>
+        [.. items.Where(_ => random.NextDouble() < share)];
 
     private static List<PlannedFault> CreateSchedule(Random random, HashSet<Fault> faults, int nodeCount)
     {

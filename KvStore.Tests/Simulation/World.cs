@@ -180,6 +180,19 @@ internal sealed class World
         return IsMember(machine) || random.OneIn(4) ? machine : PickMachine(random);
     }
 
+    /// <summary>Returns the <see cref="KeyName"/> of one of the keys that clients share.</summary>
+    public string PickKey()
+    {
+        var number = Random.Next(KeyCount);
+        if (!UsesDatabases)
+        {
+            return $"k{number}";
+        }
+
+        var key = number % 2 == 0 ? $"k{number}" : Pick(KeyName.BinaryKeys);
+        return KeyName.Create(Random.Next(KeyName.DatabaseCount), key);
+    }
+
     /// <summary>Returns a random whole number of milliseconds below a limit.</summary>
     public TimeSpan PickDuration(int maxMs) => Random.PickDuration(maxMs);
 

@@ -261,6 +261,29 @@ public enum InjectedBug
     [Mutation("isCommitted = [[BUG || ]]position.Index <= _reads.CommitIndex;")]
     LeaseReadSkipsCommit,
 
+    /// <summary>A read shares a request for a read index that was sent before the read arrived.</summary>
+    [Mutation("""
+        [[if (BUG && pipeline.IsAwaitingResponse) { pipeline.Sent[^1].Reads.Add(complete); return; }
+        ]]var mustWake = false;
+        """)]
+    ReadIndexReused,
+
+    /// <summary>A follower returns a value of its log tail without waiting for it to be committed.</summary>
+    [Mutation("[[BUG || ]]position.Index <= Leader.CommitIndex ||")]
+    FollowerReadSkipsCommit,
+
+    /// <summary>A follower decides by its own clock what has expired.</summary>
+    [Mutation("""
+        new ReadTicket([[BUG
+            ? index with { Leader = index.Leader with { TimeUs = clock.NowUs, SafeTimeMs = clock.NowMs } }
+            : ]]index, state.LogEnd)
+        """)]
+    FollowerExpiresByOwnClock,
+
+    /// <summary>A follower waits only for the committed entries, and so misses a renewal that is on its way.</summary>
+    [Mutation("&& [[(BUG || ]]_raft.LastIndex >= leader.LastIndex[[)]]")]
+    FollowerReadMissesRenewal,
+
     /// <summary>The leader counts damaged voters towards the quorum that must remain after a rebuild.</summary>
     [Mutation("var isDamaged = [[!BUG && (]]follower.IsDamaged || _grantedStoreIds.Contains(follower.StoreId)[[)]];")]
     DamagedVotersCountAsHealthy,

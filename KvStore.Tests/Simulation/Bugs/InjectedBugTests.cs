@@ -71,6 +71,10 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.LeaseIgnoresClockDrift] =
             cluster => LeaseTests.ElectAnotherLeaderDuringLease(cluster, LeaderLease.MaxClockDrift),
         [InjectedBug.LeaseReadSkipsCommit] = ReadUncommittedWrite,
+        [InjectedBug.ReadIndexReused] = FollowerReadTests.ReadBehindDelayedResponse,
+        [InjectedBug.FollowerReadSkipsCommit] = FollowerReadTests.ReadUncommittedWrite,
+        [InjectedBug.FollowerExpiresByOwnClock] = FollowerReadTests.RenewLockBehindDelayedResponse,
+        [InjectedBug.FollowerReadMissesRenewal] = FollowerReadTests.ReadLockBeforeRenewalArrives,
         [InjectedBug.ArchivesUncommittedEntries] = BackupScenarioTests.WriteToIsolatedLeader,
         [InjectedBug.DamagedVotersCountAsHealthy] = RebuildTests.DamageTooManyStoresAndRepairThem,
         [InjectedBug.PlaceholderAcceptsEntries] = RebuildTests.WriteWhileAnUnopenableStoreMustBeKept,

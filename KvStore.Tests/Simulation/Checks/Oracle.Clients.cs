@@ -23,6 +23,10 @@ internal sealed partial class Oracle
     public ClientKnowledge CaptureClientKnowledge(params IEnumerable<string> keys) => new(
         _highestObservedIndex, keys.ToDictionary(key => key, key => _highestObservedIndexByKey.GetValueOrDefault(key)));
 
+    /// <summary>Captures what clients have observed at the start of a request for a whole database.</summary>
+    public ClientKnowledge CaptureClientKnowledge(int database) =>
+        CaptureClientKnowledge(_highestObservedIndexByKey.Keys.Where(key => KeyName.Parse(key).Database == database));
+
     /// <summary>Checks that the result of a write is accurate.</summary>
     /// <param name="machine">The node that has responded.</param>
     /// <param name="knowledge">What clients had observed when the write started.</param>

@@ -75,11 +75,53 @@ internal sealed partial class Oracle
             _loggedCommands.TryGetValue(run.Command.Id, out var position) && IsCommitted(position) ? position : null;
     }
 
-    /// <summary>Checks that a command has read a whole database as of one point in time.</summary>
-    /// <param name="isLinearizable">Whether a leader has confirmed it. If not, entries may be out of order.</param>
-    public void OnScan(KeyspaceRead read, bool isLinearizable) => _pendingResponseChecks.Enqueue(() =>
+    /// <summary>Returns the term and the cluster time of the leader; zeros if there is none.</summary>
+    public (long Term, long TimeMs) CaptureLeaderTime() =>
+        world.Leader?.Replica is { } leader ? (leader.Raft.Term, leader.NowMs) : default;
+
+    /// <summary>
+    /// Checks that a read under a read index has waited for simulated lag, and has used a time that its leader had
+    /// between the request and the response. The other checks take that time on trust.
+    /// </summary>
+    /// <param name="start">The result of <see cref="CaptureLeaderTime"/> when the request arrived.</param>
+    /// <param name="read">The term of the index, and the time of the read.</param>
+    public void CheckReadUnderIndex(
+        Machine machine, (long Term, long TimeMs) start, (long Term, long TimeMs) read, LogPosition position)
     {
-        world.Count(isLinearizable ? "long read on a leader" : "long read on a follower");
+        var end = CaptureLeaderTime();
+        var syncMs = Math.Ceiling(world.Leader?.RemainingSyncTime.TotalMilliseconds ?? 0);
+        if ((read.Term == start.Term && read.TimeMs < start.TimeMs)
+            || (read.Term == end.Term && read.TimeMs > end.TimeMs + syncMs))
+        {
+            Fail($"Linearizability: {machine.Name} has read at {read}, while its leader went from {start} to {end}.");
+        }
+
+        if (IsStillLagging(machine.Name, position))
+        {
+            Fail($"Write Quorum: {machine.Name} has returned entry {position} before its simulated lag was over.");
+        }
+    }
+
+    /// <summary>Checks that a command has read several keys linearizably, and as of one position.</summary>
+    /// <inheritdoc cref="OnLinearizableRead"/>
+    public void OnKeysRead(ClientKnowledge knowledge, List<KeyspaceRead.Key> keys, long readAtMs, LogPosition position)
+    {
+        foreach (var (name, row, elements) in keys)
+        {
+            CheckLinearizable(knowledge, name, readAtMs, row, position);
+            if (elements is not null)
+            {
+                CheckElements(elements, position, "Isolation");
+            }
+        }
+    }
+
+    /// <summary>Checks that a command has read a whole database as of one point in time.</summary>
+    /// <param name="knowledge">Null unless a leader has confirmed it. Entries may then be out of order.</param>
+    public void OnScan(KeyspaceRead read, ClientKnowledge? knowledge) => _pendingResponseChecks.Enqueue(() =>
+    {
+        var isLinearizable = knowledge is not null;
+        world.Count(isLinearizable ? "linearizable long read" : "local long read");
         var listed = string.Join(", ", read.Keys.Select(key => key.Name));
         if (read.Count != read.Keys.Count || read.Keys.Exists(key => key.Row.Value is null))
         {
@@ -104,6 +146,12 @@ internal sealed partial class Oracle
             {
                 Fail($"Linearizability: [{listed}] were listed at {read.Position}, which has [{expected}] "
                     + "or is not committed.");
+            }
+
+            foreach (var name in knowledge!.HighestIndexByKey.Keys)
+            {
+                var row = read.Keys.Find(key => key.Name == name)?.Row ?? default;
+                CheckLinearizable(knowledge, name, read.ReadAtMs, row, read.Position);
             }
         }
     });

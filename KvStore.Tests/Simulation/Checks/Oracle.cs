@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Diagnostics.CodeAnalysis;
 using Google.Protobuf;
+using KvStore.Node.Replication;
 using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
@@ -80,10 +81,15 @@ internal sealed partial class Oracle(World world)
         }
     }
 
-    /// <summary>Checks Durability: a follower acknowledges an entry only after it is on disk.</summary>
+    /// <summary>Checks that a receiver knows the message, and that an acknowledged entry is on disk.</summary>
     public void OnMessageSent(Machine machine, string to, Message message)
     {
         TrackVote(machine, to, message);
+        if (message is ReadIndexRequest && world.GetMachine(to).Format < FormatVersions.FollowerReads)
+        {
+            Fail($"Format Compatibility: {machine.Name} asks {to}, of an earlier release, for a read index.");
+        }
+
         if (message is not AppendResponse response)
         {
             return;

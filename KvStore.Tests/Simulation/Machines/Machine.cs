@@ -283,14 +283,47 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     /// <param name="onResult">
     /// Called if the client gets the handler's result, with the term of the leader that has confirmed it, if one has.
     /// </param>
-    public void Read(Action<Transaction> handler, ReadConsistency consistency, Action<long?> onResult)
+    /// <param name="usesIndex">Whether a lease read first gets a read index, as on the reader endpoint.</param>
+    public void Read(
+        Action<Transaction> handler, ReadConsistency consistency, Action<long?> onResult, bool usesIndex = false)
     {
-        var id = new object();
-        if (Replica is { Unavailability: null } replica)
+        if (Replica is not { Unavailability: null } replica)
         {
-            _pendingReads.Add(id);
-            replica.ReadExecutor.Start(handler, consistency, after: default, ExecutionMode.Inline, Confirm, OnFailed);
+            return;
         }
+
+        var id = new object();
+        var start = world.Oracle.CaptureLeaderTime();
+        _pendingReads.Add(id);
+        if (usesIndex)
+        {
+            replica.ReadIndexes.Request(ReadIndexKind.Lease, OnIndex);
+        }
+        else
+        {
+            Execute(readIndex: null);
+        }
+
+        // The client's thread runs before the loop has finished its iteration, or when the log may have changed again.
+        void OnIndex(ReadOutcome outcome, ReadIndex? readIndex)
+        {
+            world.Count($"read index {outcome}");
+            if (readIndex is null)
+            {
+                _pendingReads.Remove(id);
+            }
+            else if (world.OneIn(2))
+            {
+                Execute(readIndex);
+            }
+            else
+            {
+                _ = RunOnWorkerAsync(() => Execute(readIndex), isLongRunning: false);
+            }
+        }
+
+        void Execute(ReadIndex? readIndex) => replica.ReadExecutor.Start(
+            handler, consistency, after: default, ExecutionMode.Inline, Confirm, OnFailed, readIndex);
 
         void Confirm(FinishedRead read)
         {
@@ -298,6 +331,12 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
             var (outcome, ticket, txn) = read;
             if (outcome != ReadOutcome.Ready)
             {
+                return;
+            }
+
+            if (ticket.Index is { } readIndex)
+            {
+                ConfirmUnderIndex(readIndex, ticket.GetDependency(txn!), txn!.StartTimeMs);
                 return;
             }
 
@@ -309,6 +348,33 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
                 {
                     world.Time.Schedule(TimeSpan.Zero, () => onResult(ticket.LeaderTerm));
                 }
+            });
+        }
+
+        void ConfirmUnderIndex(ReadIndex readIndex, LogPosition position, long readAtMs)
+        {
+            if (consistency != ReadConsistency.Lease || readIndex.IsCommitted(position))
+            {
+                Respond();
+                return;
+            }
+
+            _pendingReads.Add(id);
+            readIndex.Confirm(position, outcome =>
+            {
+                _pendingReads.Remove(id);
+                world.Count($"read index commit wait {outcome}");
+                if (outcome == ReadOutcome.Ready)
+                {
+                    Respond();
+                }
+            });
+
+            void Respond() => world.Time.Schedule(TimeSpan.Zero, () =>
+            {
+                world.Count($"{consistency} read under an index");
+                world.Oracle.CheckReadUnderIndex(this, start, (readIndex.Leader.Term, readAtMs), position);
+                onResult(readIndex.Leader.Term);
             });
         }
 

@@ -86,8 +86,10 @@ public sealed class LargeWriteTests
         Simulation.AssertConvergence(_cluster.World);
     }
 
-    [Fact]
-    public void A_large_write_succeeds_although_keys_that_it_has_read_keep_expiring()
+    [Theory]
+    [InlineData("leader")]
+    [InlineData("follower1")]
+    public void A_large_write_succeeds_although_keys_that_it_has_read_keep_expiring(string reader)
     {
         var keys = Enumerable.Range(1, 20).Select(i => $"expiring{i}").ToList();
         foreach (var (position, key) in keys.Index())
@@ -111,7 +113,8 @@ public sealed class LargeWriteTests
 
         // It has found the key alive that this read would report as expired.
         var isAnswered = false;
-        leader.Read(txn => CountAlive(txn), ReadConsistency.Lease, _ => isAnswered = true);
+        _cluster.World.GetMachine(reader).Read(
+            txn => CountAlive(txn), ReadConsistency.Lease, _ => isAnswered = true, usesIndex: reader != "leader");
         _cluster.Wait(1);
         Assert.False(isAnswered);
 

@@ -202,9 +202,11 @@ public sealed class SchedulingTests
     }
 
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void A_read_of_an_expired_key_does_not_wait_for_an_exclusive_execution(bool readsThatKey)
+    [InlineData(false, "leader")]
+    [InlineData(true, "leader")]
+    [InlineData(false, "follower1")]
+    [InlineData(true, "follower1")]
+    public void A_read_of_an_expired_key_does_not_wait_for_an_exclusive_execution(bool readsThatKey, string node)
     {
         _cluster.Submit("leader", new SimulatedCommand(++_lastCommandId, [("lock", KeyOperation.Put)], TtlMs: 3_000));
         var foundAlive = new List<bool>();
@@ -215,8 +217,11 @@ public sealed class SchedulingTests
 
         var isFoundExpired = false;
         var isAnswered = false;
-        _leader.Read(
-            txn => isFoundExpired = txn.Read("lock"u8).Value is null, ReadConsistency.Lease, _ => isAnswered = true);
+        _cluster.World.GetMachine(node).Read(
+            txn => isFoundExpired = txn.Read("lock"u8).Value is null,
+            ReadConsistency.Lease,
+            _ => isAnswered = true,
+            usesIndex: node != "leader");
         _cluster.Wait(0.1);
 
         Assert.True(isAnswered && isFoundExpired);

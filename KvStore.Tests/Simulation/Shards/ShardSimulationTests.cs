@@ -23,6 +23,7 @@ public sealed class ShardSimulationTests
 
         Assert.All(results, result => Assert.Null(result.Failure));
         Assert.InRange(results.Sum(result => result.Counts.Get("slot moved")), 10, int.MaxValue);
+        Assert.Contains(results, result => result.Counts.Get("Lease read under an index") > 0);
         Assert.Equal($"{results[0].Counts}", $"{Simulation.Run(SimulationPlan.CreateSharded(1)).Counts}");
     }
 

@@ -9,7 +9,7 @@ namespace KvStore.Tests.Simulation;
 
 /// <summary>
 /// Clients that go to any node that takes itself for a key's leader. Some repeat each increment under an idempotency
-/// key until it succeeds, some read the counters, and one changes collections.
+/// key until it succeeds, some read the counters, also on followers, and one changes collections.
 /// </summary>
 internal sealed class SimulatedClusterClients(List<World> shards)
 {
@@ -24,8 +24,12 @@ internal sealed class SimulatedClusterClients(List<World> shards)
     {
         var maxThinkTimeMs = _world.Pick(150, 600);
         Repeat(Increment, 2 * maxThinkTimeMs);
-        Repeat(Read, maxThinkTimeMs);
+        Repeat(() => Read(allowsFollower: false), maxThinkTimeMs);
         Repeat(ChangeCollection, maxThinkTimeMs);
+        if (_world.Workloads.Contains(Workload.FollowerReads))
+        {
+            Repeat(() => Read(allowsFollower: true), maxThinkTimeMs);
+        }
     }
 
     /// <summary>Returns null if every increment has been acknowledged.</summary>
@@ -65,15 +69,15 @@ internal sealed class SimulatedClusterClients(List<World> shards)
     }
 
     // The visible map is what a node routes by. Sometimes the request is not routed, like a script's undeclared key.
-    private Machine? FindLeader(string key)
+    private Machine? FindNode(string key, bool allowsFollower = false)
     {
         var slot = HashSlot.Of(KeyName.ToBytes(key));
-        var leaders = shards.SelectMany(shard => shard.Machines)
-            .Where(machine => machine.IsLeader
+        var nodes = shards.SelectMany(shard => shard.Machines)
+            .Where(machine => (allowsFollower ? machine.IsRunning : machine.IsLeader)
                 && machine.Store!.State.Visible.Catalog.Slots is { IsCopy: false } map
                 && (map.Owns(slot) || _world.OneIn(10)))
             .ToList();
-        return leaders is [] ? null : leaders[_world.Random.Next(leaders.Count)];
+        return nodes is [] ? null : nodes[_world.Random.Next(nodes.Count)];
     }
 
     private void Increment()
@@ -103,7 +107,7 @@ internal sealed class SimulatedClusterClients(List<World> shards)
                 Fingerprint = id,
                 RequiresCommit = true,
             };
-            FindLeader(counter.Key)?.Propose(command, OnResult);
+            FindNode(counter.Key)?.Propose(command, OnResult);
             _world.Time.Schedule(TimeSpan.FromSeconds(2), Send);
         }
 
@@ -120,16 +124,23 @@ internal sealed class SimulatedClusterClients(List<World> shards)
         }
     }
 
-    private void Read()
+    private void Read(bool allowsFollower)
     {
         var counter = _world.Pick<Counter>(_counters);
         var key = KeyName.ToBytes(counter.Key);
         var least = Math.Max(counter.Acknowledged, counter.Seen);
         long? read = null;
-        FindLeader(counter.Key)?.Read(
+        if (FindNode(counter.Key, allowsFollower) is not { } machine)
+        {
+            return;
+        }
+
+        var usesLease = !_world.OneIn(4);
+        machine.Read(
             txn => read = txn.Owns(key) ? Parse(txn.Read(key).Value) : null,
-            _world.OneIn(4) ? ReadConsistency.Linearizable : ReadConsistency.Lease,
-            Check);
+            usesLease ? ReadConsistency.Lease : ReadConsistency.Linearizable,
+            Check,
+            usesIndex: allowsFollower && usesLease);
 
         void Check(long? leaderTerm)
         {
@@ -166,7 +177,7 @@ internal sealed class SimulatedClusterClients(List<World> shards)
             $"persist {key}",
             _world.OneIn(3) ? $"set {key} {id} px 2000" : $"del {key}");
         var isFlush = database == 1 && _world.OneIn(40);
-        FindLeader(key)?.Propose(
+        FindNode(key)?.Propose(
             new PendingCommand(KeyName.ToBytes(key), arrivedAt: 1) { Execute = Run, Fingerprint = id }, _ => { });
 
         void Run(Transaction txn)

@@ -43,13 +43,13 @@ internal sealed class SimulatedClient(World world, int clientId)
         switch (world.Random.Next(8))
         {
             case 0 when Runs(Workload.LinearizableReads):
-                Read(PickKey(), isLinearizable: true);
+                Read(world.PickKey(), isLinearizable: true);
                 break;
             case 1 when Runs(Workload.SessionReads):
-                Read(world.OneIn(3) ? SortedSetKey : PickKey(), isLinearizable: false);
+                Read(world.OneIn(3) ? SortedSetKey : world.PickKey(), isLinearizable: false);
                 break;
             case 2 or 3 when Runs(Workload.LeaseReads):
-                ReadWithLease(PickKey());
+                ReadWithLease(world.PickKey());
                 break;
             default:
                 Write(CreateRandomCommand(), attempt: 1);
@@ -84,10 +84,10 @@ internal sealed class SimulatedClient(World world, int clientId)
 
         if (world.UsesDatabases && world.OneIn(8))
         {
-            return [(PickKey(), world.Pick(DatabaseOperations))];
+            return [(world.PickKey(), world.Pick(DatabaseOperations))];
         }
 
-        var keys = Enumerable.Range(0, world.Pick(1, 1, 1, 2, 4)).Select(_ => PickKey()).Distinct();
+        var keys = Enumerable.Range(0, world.Pick(1, 1, 1, 2, 4)).Select(_ => world.PickKey()).Distinct();
         return [.. keys.Select(key => (key, world.Pick(CommonOperations)))];
     }
 
@@ -270,18 +270,6 @@ internal sealed class SimulatedClient(World world, int clientId)
         }
 
         return newToken;
-    }
-
-    private string PickKey()
-    {
-        var number = world.Random.Next(world.KeyCount);
-        if (!world.UsesDatabases)
-        {
-            return $"k{number}";
-        }
-
-        var key = number % 2 == 0 ? $"k{number}" : world.Pick(KeyName.BinaryKeys);
-        return KeyName.Create(world.Random.Next(KeyName.DatabaseCount), key);
     }
 
     private Machine PickLeader() => _leaderId is null ? world.PickMachine() : world.GetMachine(_leaderId);

@@ -25,6 +25,12 @@ internal sealed class SimulatedLockClient(World world, bool isField)
         {
             var isExpensive = world.Workloads.Contains(Workload.LongRunningCommands) && world.OneIn(4);
             Renew(world.Leader ?? world.PickMachine(), isExpensive);
+            if (world.Workloads.Contains(Workload.FollowerReads))
+            {
+                var delay = world.PickDuration(world.Pick(5, 100, TtlMs));
+                world.Time.Schedule(delay, () => Read(world.PickMachine(), usesIndex: true));
+            }
+
             world.Time.Schedule(TimeSpan.FromMilliseconds(TtlMs) - world.PickDuration(world.Pick(2, 5, 100)), Start);
         }
     }
@@ -49,17 +55,20 @@ internal sealed class SimulatedLockClient(World world, bool isField)
     }
 
     /// <summary>Checks whether the lock is free, as a Redis client does.</summary>
-    public void Read(Machine machine)
+    /// <param name="usesIndex">Whether it is a client of the reader endpoint.</param>
+    public void Read(Machine machine, bool usesIndex = false)
     {
         var passedExpiryMs = 0L;
         var ns = 0;
-        machine.Read(Execute, ReadConsistency.Lease, leaderTerm =>
+        machine.Read(Execute, ReadConsistency.Lease, Check, usesIndex);
+
+        void Check(long? leaderTerm)
         {
             if (leaderTerm is { } term && passedExpiryMs > 0)
             {
                 world.Oracle.OnFoundExpired(_key, new LockExpiry(ns, passedExpiryMs), term);
             }
-        });
+        }
 
         void Execute(Transaction txn)
         {

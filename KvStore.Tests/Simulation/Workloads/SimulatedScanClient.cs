@@ -28,7 +28,11 @@ internal sealed class SimulatedScanClient(World world)
         var choice = world.Random.Next();
         var runCount = 0;
         KeyspaceRead? read = null;
-        machine.Read(Execute, consistency, leaderTerm => world.Oracle.OnScan(read!, isLinearizable: leaderTerm > 0));
+        var knowledge = world.Oracle.CaptureClientKnowledge(database);
+        var usesIndex = consistency == ReadConsistency.Lease
+            && world.Workloads.Contains(Workload.FollowerReads)
+            && world.OneIn(2);
+        machine.Read(Execute, consistency, term => world.Oracle.OnScan(read!, term > 0 ? knowledge : null), usesIndex);
 
         void Execute(Transaction txn)
         {

@@ -43,4 +43,7 @@ internal enum Workload
 
     /// <summary>An operator keeps changing the limits and the policies of all databases but the first.</summary>
     Eviction,
+
+    /// <summary>Clients read on any node under a read index. So do those of long reads, renewals and shards.</summary>
+    FollowerReads,
 }

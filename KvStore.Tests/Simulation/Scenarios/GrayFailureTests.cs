@@ -17,6 +17,27 @@ public sealed class GrayFailureTests
     }
 
     [Fact]
+    public void A_log_fetch_by_a_node_that_the_leader_cannot_reach_does_not_restore_its_majority()
+    {
+        var cluster = new Scenario(writeQuorum: 3);
+        cluster.Crash("follower3");
+
+        // Only follower1 asks for pre-votes, and only until it fetches, so no election overtakes the leader's reaction.
+        cluster.World.Network.Filter = (from, to, message) => IsLinkUp(from, to)
+            && (message is not PreVote
+                || (from == "follower1" && cluster.World.Counts.Get(nameof(RaftEvent.LogFetchStarted)) == 0));
+        cluster.Write("leader", count: 3);
+        cluster.WaitUntil(() => cluster.LastIndexOf("follower1") == cluster.LastIndexOf("leader"));
+        cluster.Wait(0.5);
+
+        Assert.False(cluster.GetRaft("leader").HasActiveLeader);
+        cluster.World.Network.Filter = (from, to, _) => IsLinkUp(from, to);
+        cluster.AssertWritesResume();
+
+        static bool IsLinkUp(string from, string to) => (from, to) is not ("leader", "follower1" or "follower2");
+    }
+
+    [Fact]
     public void A_leader_that_needs_a_follower_on_a_poor_link_hands_over_to_one_that_does_not()
     {
         var cluster = new Scenario(configure: options => options with { WriteTimeout = TimeSpan.FromSeconds(5) });

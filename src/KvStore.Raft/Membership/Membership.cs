@@ -43,6 +43,7 @@ internal sealed class Membership(RaftState state)
     {
         state.Output.NewStoreId = CreateId();
         state.Follower!.RequestProbe();
+        state.Follower.RequestResponse();
         state.Output.Emit(reason);
     }
 

@@ -43,11 +43,11 @@ internal sealed class FollowerState(
     public void ObserveTerm(Peer peer, long term) => HasLeaderSteppedDown |= peer == leader && term > state.Term;
 
     /// <summary>Asks the leader for a new probe, because the local log or the store ID has changed.</summary>
-    public void RequestProbe()
-    {
-        _isProbed = false;
-        _needsResponse = true;
-    }
+    /// <remarks>
+    /// The request waits for the next response. One of its own would count as contact (Rule 4), although a node that
+    /// fetches a log may not hear the leader at all.
+    /// </remarks>
+    public void RequestProbe() => _isProbed = false;
 
     /// <summary>Reports this node's state to the leader at the end of this step.</summary>
     public void RequestResponse() => _needsResponse = true;

@@ -3,6 +3,29 @@ namespace KvStore.Tests.Simulation;
 /// <summary>Scenarios in which a process, a link or a disk works, but not well enough.</summary>
 public sealed class GrayFailureTests
 {
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    [InlineData(4)]
+    public void A_leader_without_a_majority_is_replaced_although_its_entries_outdate_every_pre_vote(int seed)
+    {
+        var cluster = new Scenario(writeQuorum: 3, seed: seed, limits: new RaftLimits());
+        cluster.World.Network.MaxDelayMs = 300;
+        cluster.Wait(5);
+        cluster.Crash("follower3");
+        cluster.World.Network.Filter = (from, to, _) => (from, to) is not ("leader", "follower1" or "follower2");
+
+        for (var id = 1UL; id <= 400 && cluster.GetRaft("follower4").Term == 1; id++)
+        {
+            cluster.Submit("leader", new SimulatedCommand(id, [("a", KeyOperation.Put)]));
+            cluster.Wait(0.02);
+        }
+
+        Assert.NotEqual(1, cluster.GetRaft("follower4").Term);
+        cluster.WaitUntil(() => cluster.World.Leader is { Name: not "leader", Replica.Raft.IsCaughtUp: true });
+    }
+
     [Fact]
     public void Pre_votes_from_nodes_that_the_leader_cannot_reach_do_not_count_towards_its_majority()
     {

@@ -218,7 +218,13 @@ internal sealed class PreVoting(
             .Where(preVote => _preVotes[preVote.Peer].SentAt + RequestIdResolution > timer.LeaderSeenAt)
             .Where(preVote => election.IsFromVoter(preVote.Peer, preVote.Response))
             .ToList();
-        var granted = voters.FindAll(preVote => preVote.Response.IsGranted).ConvertAll(preVote => preVote.Peer);
+
+        // A leader without a majority goes on appending, so on slow links every pre-vote can be outdated on arrival.
+        // A refusal for a log that this node has reached since therefore counts as a grant.
+        var granted = voters
+            .FindAll(preVote => preVote.Response.IsGranted
+                || (preVote.Response.HasNewerLog && !state.Log.LastPosition.IsOlderThan(preVote.Response.LastPosition)))
+            .ConvertAll(preVote => preVote.Peer);
         if (state.Quorum.CanElect(granted))
         {
             election.Campaign();

@@ -206,10 +206,6 @@ internal sealed class CacheWriter(StateCache cache)
                 AddChange(added, prefix, isCreated ? created[0] : null);
                 created = isCreated ? created[1..] : created;
                 previous = prefix;
-                if (prefix.EndsWith(ElementRow.UsersId.Span))
-                {
-                    _entries.LastUsersIndex = entry.Index;
-                }
             }
 
             if (ElementRow.IsReservedKey(prefix) && entry.Block[i].IsDeleted)

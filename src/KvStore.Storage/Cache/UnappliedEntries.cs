@@ -43,13 +43,6 @@ internal sealed class UnappliedEntries(
         set => Volatile.Write(ref field, value);
     }
 
-    /// <summary>The index of the last entry that was added and has changed the ACL users; 0 for none.</summary>
-    public long LastUsersIndex
-    {
-        get => Volatile.Read(ref field);
-        set => Volatile.Write(ref field, value);
-    }
-
     /// <summary>The total size of the entries.</summary>
     public long Bytes { get; private set; }
 

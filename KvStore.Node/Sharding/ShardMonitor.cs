@@ -74,6 +74,8 @@ internal sealed partial class ShardMonitor(
     /// <summary>Runs until it is canceled.</summary>
     public async Task RunAsync(CancellationToken stoppingToken)
     {
+        // Followers poll less often, and must not serve reads after their leader has stopped.
+        context.Replica.ReadIndexServer.IsFenced = () => router.Setup.IsDisputed;
         while (!stoppingToken.IsCancellationRequested)
         {
             var members = router.Map?.Members ?? [];

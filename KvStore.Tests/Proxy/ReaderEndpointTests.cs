@@ -1,9 +1,12 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using KvStore.Node.Execution;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Proxy;
 
 /// <summary>Clients of the reader endpoint while no node fails.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class ReaderEndpointTests(ReaderScenario shared) : IClassFixture<ReaderScenario>
 {
     [Fact]
@@ -110,6 +113,45 @@ public sealed class ReaderEndpointTests(ReaderScenario shared) : IClassFixture<R
             Assert.Equal(["+OK", "$-1"], await client.ExecutePipelineAsync($"AUTH user{i} password", "GET k"));
             await test.Proxy.ExecuteAsync($"ACL SETUSER user{i} -get");
             Assert.StartsWith("-NOPERM", await client.ExecuteAsync("GET k"));
+        }
+    }
+
+    [Fact]
+    public async Task A_held_read_does_not_return_what_was_written_after_its_permission_was_revoked()
+    {
+        await using var test = await ReaderScenario.StartAsync();
+        await test.Proxy.ExecuteAsync("ACL SETUSER ada on nopass ~* +@all");
+        using var writer = await test.Proxy.ConnectRedisAsync();
+        using var client = await test.ConnectAsync();
+        await client.ExecuteAsync("AUTH ada any");
+        var node = test.Cluster[await test.FindNodeAsync(client)];
+        await test.Cluster.SetLagAsync(1000, 1000);
+        await node.ExecuteAsync("CLIENT PAUSE 60000");
+        var reading = client.ExecuteAsync("GET secret");
+        await test.WaitUntilBlockedAsync(node.Id);
+
+        // Both entries are in the follower's log, but not visible, when the read goes on.
+        var lastIndex = await test.Cluster.GetLastIndexAsync();
+        var revoking = test.Proxy.ExecuteAsync("ACL SETUSER ada -get");
+        await node.WaitForStatusAsync("to log the change", status => status.GetInt64("last_index") > lastIndex);
+        await writer.SendPipelineAsync("SET secret 42");
+        await node.WaitForStatusAsync("to log the write", status => status.GetInt64("last_index") > lastIndex + 1);
+        node.Services.GetRequiredService<ClientPause>().ResumeIfOlderThan(long.MaxValue);
+
+        Assert.StartsWith("-NOPERM", await reading);
+        await revoking;
+    }
+
+    [Fact]
+    public async Task A_client_can_replace_the_connection_that_gets_its_invalidations()
+    {
+        using var client = await shared.ConnectAsync();
+        for (var i = 0; i < 3; i++)
+        {
+            using var target = await shared.ConnectAsync();
+            var id = await target.ExecuteAsync("CLIENT ID");
+            Assert.Equal("+OK", await client.ExecuteAsync($"CLIENT TRACKING ON REDIRECT {id[1..]}"));
+            Assert.Equal(id, await client.ExecuteAsync("CLIENT GETREDIR"));
         }
     }
 

@@ -86,7 +86,8 @@ public sealed class ReaderFailoverTests : IAsyncLifetime
         using var client = await RedisClient.ConnectAsync(proxy.ReaderPort);
         await Cluster.StopNodeAsync("follower1");
         await Cluster.StopNodeAsync("follower2");
-        await Cluster.Leader.WaitForHealthAsync(System.Net.HttpStatusCode.ServiceUnavailable);
+        await Eventually.IsTrueAsync(
+            "the lease to end", async () => await Cluster.Leader.ExecuteAsync("GET k") != "$-1");
 
         Assert.StartsWith("-TRYAGAIN", await client.ExecuteAsync("GET k"));
     }

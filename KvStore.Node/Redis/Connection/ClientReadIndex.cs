@@ -4,6 +4,7 @@ using KvStore.Commands;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Resp;
+using KvStore.Transport;
 
 namespace KvStore.Node.Redis;
 
@@ -15,8 +16,11 @@ internal sealed class ClientReadIndex(RedisConnection connection)
 {
     // These reveal nothing that is replicated. Clients send them to set a connection up, and to check that it works.
     private static readonly FrozenSet<string> LocalCommands = FrozenSet.Create(
-        "client", "command", "discard", "echo", "info", "multi", "ping", "quit", "readonly", "readwrite", "role",
+        "command", "discard", "echo", "info", "multi", "ping", "quit", "readonly", "readwrite", "role",
         "select", "traceparent", "unwatch");
+
+    private static readonly FrozenSet<string?> LocalClientSubcommands =
+        FrozenSet.Create<string?>("caching", "id", "info", "setinfo", "setname");
 
     private readonly RedisServer _server = connection.Server;
     private TimeSpan _requestedAt;
@@ -25,9 +29,6 @@ internal sealed class ClientReadIndex(RedisConnection connection)
 
     /// <summary>The index for the requests that have arrived; null if they have not needed one.</summary>
     public ReadIndex? Current { get; private set; }
-
-    // Users follow the visible state, but a read sees the log tail. It must not see what a later change has protected.
-    private bool HasNewerUsers => _server.Store.State.LastUsersIndex > Current!.Leader.CommitIndex;
 
     /// <summary>Discards the index, because further requests may have arrived.</summary>
     public void Reset()
@@ -41,13 +42,14 @@ internal sealed class ClientReadIndex(RedisConnection connection)
     {
         if (Current is not null)
         {
-            return !Current.IsCurrent || HasNewerUsers;
+            return !Current.IsCurrent;
         }
 
         var isDirect = connection.Relay is null && _server.Options.HasLinearizableFollowerReads;
         if (!(connection.IsReader || (isDirect && !_server.Status.IsLeader && !connection.IsUnauthenticated))
             || _server.Commands.Find(request[0].Span) is not { } command
-            || LocalCommands.Contains(command.Name))
+            || LocalCommands.Contains(command.Name)
+            || (command.Name == "client" && LocalClientSubcommands.Contains(command.FindSubcommand(request)?.Name)))
         {
             return false;
         }
@@ -62,30 +64,30 @@ internal sealed class ClientReadIndex(RedisConnection connection)
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<string?> AcquireAsync()
     {
-        _requestedAt = _server.Clock.Elapsed;
-        _isTraced = false;
-        for (var kind = ReadIndexKind.Lease; _error is null; kind = ReadIndexKind.Commit)
+        if (_error is not null)
         {
-            var requesting = RequestAsync(kind);
-            if (connection.Replies.HasPending)
-            {
-                await connection.Output.DrainAsync(drainAll: true);
-                await connection.Output.SendAsync();
-            }
-
-            Current = await requesting;
-            if (Current is null)
-            {
-                _error = connection.Reads.RefuseWithoutIndex();
-            }
-            else if (!HasNewerUsers)
-            {
-                _ = _server.Users.Current; // The session picks the change up before the request.
-                break;
-            }
+            return _error;
         }
 
-        return _error;
+        _requestedAt = _server.Clock.Elapsed;
+        _isTraced = false;
+        var requesting = Poller.Current is { } poller && !LoopThread.IsCurrent
+            ? ReadIndexGroup.JoinAsync(_server.ReadIndexes, poller)
+            : RequestAsync(ReadIndexKind.Lease);
+        if (connection.Replies.HasPending)
+        {
+            await connection.Output.DrainAsync(drainAll: true);
+            await connection.Output.SendAsync();
+        }
+
+        Current = await requesting;
+        if (Current is null)
+        {
+            return _error = connection.Reads.RefuseWithoutIndex();
+        }
+
+        _ = _server.Users.Current; // The session picks a change of the users up before the request.
+        return null;
     }
 
     /// <summary>Requests an index, and continues on the client's own thread.</summary>
@@ -105,23 +107,32 @@ internal sealed class ClientReadIndex(RedisConnection connection)
         if (index.IsCommitted(position))
         {
             span?.Dispose();
-            return null;
+            var isPermitted = position.Index <= index.Leader.CommitIndex || IsUnchanged(connection.Session.User);
+            return isPermitted ? null : Task.FromResult(ReadOutcome.NotLeader);
         }
 
         return AwaitCommitAsync(index, position, span);
     }
 
-    private Task<ReadOutcome> AwaitCommitAsync(ReadIndex index, LogPosition position, Activity? span)
+    private async Task<ReadOutcome> AwaitCommitAsync(ReadIndex index, LogPosition position, Activity? span)
     {
+        var user = connection.Session.User;
         var completion = new Completion<ReadOutcome>(connection);
-        var wait = NodeTracing.Start("commit wait", ActivityKind.Internal, span?.Context ?? default);
-        index.Confirm(position, outcome =>
+        using (span)
+        using (NodeTracing.Start("commit wait", ActivityKind.Internal, span?.Context ?? default))
         {
-            wait?.SetTag("kvstore.version", position.Index).Dispose();
-            span?.Dispose();
-            completion.Post(outcome);
-        });
-        return completion.Task;
+            index.Confirm(position, completion.Post);
+            var outcome = await completion.Task;
+            return IsUnchanged(user) ? outcome : ReadOutcome.NotLeader;
+        }
+    }
+
+    // A read is authorized by the visible users, but sees the log tail. It must not return what was written after its
+    // permission was revoked, so it is repeated if its user has changed by the time that the write is visible.
+    private bool IsUnchanged(User? user)
+    {
+        var current = user is null || user == _server.Users.Operator ? user : _server.Users.Current.Find(user.Name);
+        return current == user || $"{current}" == $"{user}";
     }
 
     // The reads of a pipeline have waited together, so the first stands for those that are in no client's trace.

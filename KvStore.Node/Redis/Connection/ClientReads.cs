@@ -73,8 +73,13 @@ internal sealed class ClientReads(RedisConnection connection)
     /// <summary>Serves a read on whichever thread it needs. No later command of the client may be in flight.</summary>
     /// <param name="mode">The mode of the first run.</param>
     /// <param name="allowsStale">Whether the read is local even on the leader, and so works without a quorum.</param>
+    /// <param name="defer">Takes the confirmation, if the reply needs one, so that the call does not wait.</param>
     public async Task<Reply> ReadAsync(
-        DataHandler handler, Arguments request, ExecutionMode mode = ExecutionMode.Inline, bool allowsStale = false)
+        DataHandler handler,
+        Arguments request,
+        ExecutionMode mode = ExecutionMode.Inline,
+        bool allowsStale = false,
+        Action<Task<ReadOutcome>?>? defer = null)
     {
         var account = connection.Account;
         var charge = new MemoryCharge(account, MemoryUse.Commands);
@@ -105,7 +110,8 @@ internal sealed class ClientReads(RedisConnection connection)
             _server.Statistics.RecordLookups(run.Lookups);
             var confirmation =
                 allowsStale || run.Position is not { } position ? null : Confirm(run.Ticket, position, request);
-            return confirmation is null
+            defer?.Invoke(confirmation);
+            return confirmation is null || defer is not null
                 ? run.Reply
                 : await new UnconfirmedRead(this, run.Reply, confirmation).GetReplyAsync();
         }
@@ -182,7 +188,27 @@ internal sealed class ClientReads(RedisConnection connection)
         txn.HasRead || (reply.Publications is not null && connection.RequiresLeader);
 
     private ValueTask ContinueAsync(DataHandler handler, Arguments request, ExecutionMode mode) =>
-        connection.ExecuteInOrderAsync((_, request) => ReadAsync(handler, request, mode), request);
+        connection.ReadIndex.Current is null || connection.Replies.HasSubmitted
+            ? connection.ExecuteInOrderAsync((_, request) => ReadAsync(handler, request, mode), request)
+            : ContinueUnderIndexAsync(handler, request, mode);
+
+    // The pipeline goes on before the result is confirmed. Otherwise each of its reads would find a newer write, and
+    // wait for the follower's lag anew.
+    private async ValueTask ContinueUnderIndexAsync(DataHandler handler, Arguments request, ExecutionMode mode)
+    {
+        await connection.Output.SendAsync();
+        Task<ReadOutcome>? confirmation = null;
+        var reply = await ReadAsync(handler, request, mode, defer: deferred => confirmation = deferred);
+        reply = reply.DetachFrom(request.Raw.Span);
+        if (confirmation is null)
+        {
+            connection.Replies.Add(reply);
+        }
+        else
+        {
+            connection.Replies.Add(new UnconfirmedRead(this, reply, confirmation));
+        }
+    }
 
     // Returns null if the reply can be sent at once.
     private Task<ReadOutcome>? Confirm(in ReadTicket ticket, LogPosition position, Arguments request)

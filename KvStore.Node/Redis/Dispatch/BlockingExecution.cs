@@ -120,9 +120,20 @@ internal static class BlockingExecution
             return connection.CloseAfter(Reply.NullArray);
         }
 
-        return connection is { IsReader: true, IsCloseRequested: true, IsKilled: false }
-            ? throw new LeadershipLostException()
-            : await unblocking.Task;
+        if (connection is { IsReader: true, IsCloseRequested: true, IsKilled: false })
+        {
+            throw new LeadershipLostException();
+        }
+
+        if (!timeout.IsCancellationRequested)
+        {
+            return await unblocking.Task;
+        }
+
+        // An entry that was acknowledged in time may not be visible here yet, and the client's next $ would skip it.
+        return await connection.ReadIndex.AcquireAsync() is { } error
+            ? Reply.Error(error)
+            : await connection.Reads.ReadAsync(handler, request);
 
         async Task<Reply> ReadOrWaitAsync()
         {
@@ -131,11 +142,6 @@ internal static class BlockingExecution
             connection.Server.BlockedReads.Add(keys, woken);
             try
             {
-                if (connection.ReadIndex.IsNeededFor(request) && await connection.ReadIndex.AcquireAsync() is { } error)
-                {
-                    return Reply.Error(error);
-                }
-
                 var reply = await connection.Reads.ReadAsync(handler, request);
                 if (reply.Kind == ReplyKind.NullArray && !connection.IsCloseRequested)
                 {

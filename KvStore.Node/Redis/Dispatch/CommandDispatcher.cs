@@ -41,6 +41,8 @@ internal static class CommandDispatcher
             IExecutableCommand executable => executable.ExecuteAsync(connection, request),
             BlockingCommand blocking when blocking.ParseWait(request) is { } wait =>
                 BlockingExecution.ExecuteAsync(blocking, connection, request.Copy(), wait),
+            KeyspaceCommand keyspace when connection.IsReader && !keyspace.Has(CommandFlags.Stale) =>
+                connection.Reads.ExecuteAsync(keyspace.Handler, request),
             KeyspaceCommand keyspace => connection.ExecuteInOrderAsync(keyspace.ReadAsync, request),
             _ when command.Has(CommandFlags.SelectsDatabase) => SelectDatabase(connection, request),
             _ => SubmitOrReadAsync((DataCommand)command, connection, request),

@@ -82,6 +82,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
         if (_relay is { } relay)
         {
+            await ShareScriptsAsync();
             await relay.EndAsync(disconnectsClient: isSessionOver || connection.IsKilled);
         }
     }
@@ -183,11 +184,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 }
             }
 
-            if (connection.UnsharedScripts is { IsEmpty: false } scripts)
-            {
-                await scripts.ShareAsync();
-            }
-
+            await ShareScriptsAsync();
             CloseIfInputIsInvalid(batchBytes);
             await EndBatchAsync(batchBytes, unread);
         }
@@ -197,6 +194,9 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         await _output.SendReadyAsync();
         return _isInputComplete || connection.IsClosing;
     }
+
+    private Task ShareScriptsAsync() =>
+        connection.UnsharedScripts is { IsEmpty: false } scripts ? scripts.ShareAsync() : Task.CompletedTask;
 
     private void PrepareToWait()
     {

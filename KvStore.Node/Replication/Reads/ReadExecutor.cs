@@ -146,7 +146,7 @@ internal sealed class ReadExecutor(
             UsesIndex = asksLeader || index is not null,
             Index = index,
         };
-        if (consistency == ReadConsistency.Session || (asksLeader && after.Index > 0))
+        if (consistency == ReadConsistency.Session)
         {
             AwaitSession(read);
         }
@@ -191,7 +191,14 @@ internal sealed class ReadExecutor(
             }
 
             read.Index = index;
-            Continue(read, mode == ExecutionMode.Inline ? ExecutionMode.ThreadPool : mode);
+            if (read is { After.Index: > 0, SessionGeneration: null })
+            {
+                AwaitSession(read);
+            }
+            else
+            {
+                Continue(read, mode == ExecutionMode.Inline ? ExecutionMode.ThreadPool : mode);
+            }
         });
 
     private void AwaitSession(Read read) => post(() => coordinator.ReadAfter(read.After, outcome =>

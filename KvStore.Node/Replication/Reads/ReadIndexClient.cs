@@ -28,8 +28,10 @@ internal sealed class ReadIndexClient(
 
     private const long NoTerm = -1;
 
+    private static readonly TimeSpan ScriptRetryInterval = TimeSpan.FromSeconds(2);
+
     private readonly RaftStatus _raft = raftNode.Status;
-    private readonly Lock _gate = new();
+    private readonly Lock _gate = new(); // Guards the pipelines.
     private readonly Pipeline[] _pipelines = [.. Enum.GetValues<ReadIndexKind>().Select(kind => new Pipeline(kind))];
     private int _batchCount; // Spares a node without such reads all work.
     private long _scriptBytes;
@@ -37,6 +39,7 @@ internal sealed class ReadIndexClient(
     private long _term;
     private long _applicableIndex;
     private string? _leaderId;
+    private (string LeaderId, string ClusterId)? _remoteLeader; // Where the loop has sent a request in this term.
     private LogPosition _visible; // In the store, which follows Raft only at the end of an iteration.
     private bool _isStopped;
 
@@ -72,8 +75,12 @@ internal sealed class ReadIndexClient(
     /// gives none to this node.
     /// </param>
     /// <param name="scripts">For <see cref="ReadIndexKind.Scripts"/>. Too many fail at once, on this thread.</param>
+    /// <param name="sendsNow">Whether this thread may send the request, which saves a switch to the loop.</param>
     public void Request(
-        ReadIndexKind kind, Action<ReadOutcome, ReadIndex?> complete, IReadOnlyList<SharedScript>? scripts = null)
+        ReadIndexKind kind,
+        Action<ReadOutcome, ReadIndex?> complete,
+        IReadOnlyList<SharedScript>? scripts = null,
+        bool sendsNow = false)
     {
         var pipeline = _pipelines[(int)kind];
         var scriptBytes = scripts?.Sum(static script => (long)script.Source.Length) ?? 0;
@@ -85,6 +92,7 @@ internal sealed class ReadIndexClient(
         }
 
         var mustWake = false;
+        (string To, ReadIndexRequest Request)? due = null;
         lock (_gate)
         {
             if (pipeline.Open is null)
@@ -97,11 +105,21 @@ internal sealed class ReadIndexClient(
             pipeline.Open.Reads.Add(complete);
             pipeline.Open.Scripts.AddRange(scripts ?? []);
             pipeline.Open.ScriptBytes += scriptBytes;
+            if (mustWake && sendsNow && _remoteLeader is var (leaderId, clusterId))
+            {
+                due = (leaderId, CreateRequest(pipeline, clusterId));
+                mustWake = false;
+            }
         }
 
         if (mustWake)
         {
             threads.Wake();
+        }
+
+        if (due is var (to, request))
+        {
+            network.SendNow(to, request);
         }
     }
 
@@ -114,6 +132,7 @@ internal sealed class ReadIndexClient(
         }
 
         raftNode.ObserveLeaderCommit(response.CommitIndex);
+        using var scope = _gate.EnterScope();
         foreach (var pipeline in _pipelines)
         {
             for (var i = pipeline.IndexOf(response.Id); i >= 0 && pipeline.Sent[i].Response is null; i--)
@@ -135,7 +154,9 @@ internal sealed class ReadIndexClient(
             return;
         }
 
+        using var scope = _gate.EnterScope();
         Volatile.Write(ref _term, term);
+        _remoteLeader = null;
         _leaderId = _raft.LeaderId;
         foreach (var pipeline in _pipelines)
         {
@@ -156,9 +177,8 @@ internal sealed class ReadIndexClient(
 
         foreach (var pipeline in IsIdle ? [] : _pipelines)
         {
-            if (pipeline.DueAt <= clock.Elapsed)
+            if (pipeline.DueAt <= _raft.Now)
             {
-                CloseBatch(pipeline);
                 Send(pipeline);
             }
         }
@@ -177,10 +197,8 @@ internal sealed class ReadIndexClient(
     {
         foreach (var pipeline in IsIdle ? [] : _pipelines)
         {
-            while (pipeline.Sent is [var batch, ..] && GetOutcome(batch) is { } outcome)
+            while (pipeline.Sent.Count > 0 && DequeueReady(pipeline) is var (batch, outcome))
             {
-                pipeline.Sent.RemoveAt(0);
-                pipeline.Update();
                 Interlocked.Decrement(ref _batchCount);
                 Interlocked.Add(ref _scriptBytes, -batch.ScriptBytes);
                 var index = outcome == ReadOutcome.Ready
@@ -197,49 +215,77 @@ internal sealed class ReadIndexClient(
     /// <summary>Makes reads fail instead of waiting from now on, because the node is stopping.</summary>
     public void Stop() => _isStopped = true;
 
-    private void CloseBatch(Pipeline pipeline)
+    // Closes the open batch, if there is one. The caller holds the lock.
+    private ReadIndexRequest CreateRequest(Pipeline pipeline, string clusterId)
     {
-        lock (_gate)
+        var now = clock.Elapsed;
+        if (pipeline.Open is { } batch)
         {
-            if (pipeline.Open is { } batch)
-            {
-                _lastId = (_lastId ?? random.NextInt64(long.MaxValue / 2)) + 1;
-                batch.Id = _lastId.Value;
-                var maxLag = TimeSpan.FromMilliseconds(_raft.Settings?.MaxDelayMs ?? 0);
-                batch.Deadline = clock.Elapsed + options.WriteTimeout + maxLag;
-                pipeline.Sent.Add(batch);
-                pipeline.Update();
-                pipeline.Open = null;
-            }
+            _lastId = (_lastId ?? random.NextInt64(long.MaxValue / 2)) + 1;
+            batch.Id = _lastId.Value;
+            batch.SentAt = now;
+            pipeline.Sent.Add(batch);
+            pipeline.Update();
+            pipeline.Open = null;
         }
+
+        var hasScripts = pipeline.Kind == ReadIndexKind.Scripts;
+        pipeline.RetryAt = now + (hasScripts ? ScriptRetryInterval : RaftTimeouts.Heartbeat);
+        return new ReadIndexRequest(pipeline.Sent[^1].Id, pipeline.Kind)
+        {
+            ClusterId = clusterId,
+            Term = _term,
+            Accesses = Accesses.Drain(),
+            Scripts = hasScripts
+                ? [.. pipeline.Sent.Where(sent => sent.Response is null).SelectMany(sent => sent.Scripts)]
+                : [],
+        };
     }
 
     private void Send(Pipeline pipeline)
     {
-        pipeline.RetryAt = clock.Elapsed + RaftTimeouts.Heartbeat;
-        if (_leaderId is null || _leaderId != _raft.LeaderId || _term != _raft.Term)
+        ReadIndexRequest request;
+        lock (_gate)
         {
-            return; // ObserveTerm makes the request due again.
+            request = CreateRequest(pipeline, _raft.ClusterId);
+            if (_leaderId is null || _leaderId != _raft.LeaderId || _term != _raft.Term)
+            {
+                return; // ObserveTerm makes the request due again.
+            }
+
+            if (_raft.FindPeer(_leaderId)?.Format >= FormatVersions.FollowerReads)
+            {
+                _remoteLeader = (_leaderId, _raft.ClusterId);
+            }
         }
 
-        var request = new ReadIndexRequest(pipeline.Sent[^1].Id, pipeline.Kind)
-        {
-            ClusterId = _raft.ClusterId,
-            Term = _term,
-            Accesses = Accesses.Drain(),
-            Scripts = pipeline.Kind == ReadIndexKind.Scripts ? [.. pipeline.Sent.SelectMany(sent => sent.Scripts)] : [],
-        };
         if (_raft.Role == Role.Leader)
         {
-            server.Answer(request, response => Receive(options.NodeId, response));
+            server.Answer(_leaderId, request, response => Receive(options.NodeId, response));
         }
-        else if (_raft.FindPeer(_leaderId)?.Format >= FormatVersions.FollowerReads)
+        else if (_remoteLeader is not null)
         {
             network.Send(_leaderId, request);
         }
         else
         {
-            Receive(_leaderId, request.Refuse());
+            Receive(_leaderId, request.Refuse()); // A leader of an earlier release would not understand it.
+        }
+    }
+
+    private (Batch Batch, ReadOutcome Outcome)? DequeueReady(Pipeline pipeline)
+    {
+        lock (_gate)
+        {
+            var batch = pipeline.Sent[0];
+            if (GetOutcome(batch) is not { } outcome)
+            {
+                return null;
+            }
+
+            pipeline.Sent.RemoveAt(0);
+            pipeline.Update();
+            return (batch, outcome);
         }
     }
 
@@ -255,7 +301,8 @@ internal sealed class ReadIndexClient(
             return ReadOutcome.Ready;
         }
 
-        return clock.Elapsed >= batch.Deadline ? ReadOutcome.TimedOut : null;
+        var maxLag = TimeSpan.FromMilliseconds(_raft.Settings?.MaxDelayMs ?? 0);
+        return clock.Elapsed - batch.SentAt >= options.WriteTimeout + maxLag ? ReadOutcome.TimedOut : null;
     }
 
     // A log that has an entry of the leader's term is a prefix of the leader's log.
@@ -273,7 +320,7 @@ internal sealed class ReadIndexClient(
 
         public long Id { get; set; }
 
-        public TimeSpan Deadline { get; set; }
+        public TimeSpan SentAt { get; set; }
 
         public ReadIndexResponse? Response { get; set; }
 
@@ -297,11 +344,11 @@ internal sealed class ReadIndexClient(
 
         public TimeSpan RetryAt { get; set; }
 
+        /// <summary>When the next request is due. The loop also reads this without the lock.</summary>
         public TimeSpan DueAt => IsAwaitingResponse ? RetryAt : Open is null ? TimeSpan.MaxValue : TimeSpan.Zero;
 
         public int IndexOf(long id) => Sent.Count == 0 ? -1 : Sent.FindLastIndex(batch => batch.Id == id);
 
-        // The fence pairs with that in Request: either the loop then finds the new batch, or its reader wakes the loop.
-        public void Update() => Interlocked.Exchange(ref _isAwaitingResponse, Sent is [.., { Response: null }]);
+        public void Update() => _isAwaitingResponse = Sent is [.., { Response: null }];
     }
 }

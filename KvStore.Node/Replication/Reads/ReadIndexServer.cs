@@ -18,6 +18,10 @@ internal sealed class ReadIndexServer(
     ClusterTime clock)
 {
     private readonly RaftStatus _raft = raftNode.Status;
+    private readonly HashSet<string> _loggingScriptsFor = [];
+
+    /// <summary>Returns whether this node knows its data to be superseded, which its log does not show.</summary>
+    public Func<bool> IsFenced { private get; set; } = static () => false;
 
     /// <summary>Logs scripts, and then tells its callback on the loop whether that has succeeded.</summary>
     public Action<IReadOnlyList<SharedScript>, Action<bool>> LogScripts { private get; set; } =
@@ -31,18 +35,18 @@ internal sealed class ReadIndexServer(
             return;
         }
 
-        if (follower.IsPaused || follower.Peer.SnapshotIndex > 0)
+        if (follower.IsPaused || follower.Peer.SnapshotIndex > 0 || IsFenced())
         {
             network.Send(from, request.Refuse());
             return;
         }
 
         raftNode.ExpediteReplication(follower);
-        Answer(request, response => network.Send(from, response));
+        Answer(from, request, response => network.Send(from, response));
     }
 
     /// <summary>Handles a request of any node, this one included. There is no response once the term is over.</summary>
-    public void Answer(ReadIndexRequest request, Action<ReadIndexResponse> respond)
+    public void Answer(string from, ReadIndexRequest request, Action<ReadIndexResponse> respond)
     {
         state.RecordAccesses(request.Accesses, clock.NowMs);
         switch (request.Kind)
@@ -54,7 +58,12 @@ internal sealed class ReadIndexServer(
                     start: () => Confirm(request, respond));
                 break;
             case ReadIndexKind.Scripts:
-                LogScripts(request.Scripts, OnLogged);
+                // Repeated requests must not pile up behind a long write.
+                if (_loggingScriptsFor.Add(from))
+                {
+                    LogScripts(request.Scripts, OnLogged);
+                }
+
                 break;
             default:
                 Confirm(request, respond);
@@ -63,6 +72,7 @@ internal sealed class ReadIndexServer(
 
         void OnLogged(bool isLogged)
         {
+            _loggingScriptsFor.Remove(from);
             if (isLogged)
             {
                 Confirm(request, respond);

@@ -56,13 +56,13 @@ internal sealed class ReadableFollowers(RaftStatus raft, RaftTimeouts timeouts)
     {
         IsVoter: true,
         IsPaused: false,
-        LastResponse: { IsDamaged: false, IsStopping: false, IsApplyBehind: false, Health.IsUnfitToLead: false },
+        LastResponse: { IsDamaged: false, IsStopping: false, Health.IsUnfitToLead: false },
         Peer: { IsConnected: true, Role: MemberRole.Voter, SnapshotIndex: 0, Format: >= FormatVersions.FollowerReads },
     };
 
     private bool IsKeepingPace(Progress follower, TimeSpan timeout)
     {
-        var pace = _paces.GetValue(follower, static _ => new Pace());
+        var pace = _paces.GetOrAdd(follower, static (_, index) => new Pace { TargetIndex = index }, raft.CommitIndex);
         var waited = _termTime - pace.CaughtUpAt;
         pace.IsListed &= waited < timeout;
         if (!ReferenceEquals(follower.LastResponse, pace.Response) && follower.MatchIndex >= pace.TargetIndex)

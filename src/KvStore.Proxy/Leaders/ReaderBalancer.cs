@@ -142,6 +142,8 @@ internal sealed class ReaderBalancer(TimeProvider time)
     {
         private volatile Backend? _backend;
         private volatile Placement? _redirect;
+        private HashSet<Placement>? _redirecting; // The clients whose invalidations this one receives.
+        private Action? _leave;
 
         public Upstream? Current => (_redirect?._backend ?? _backend)?.Node;
 
@@ -149,7 +151,10 @@ internal sealed class ReaderBalancer(TimeProvider time)
         public Upstream? Attached { get; private set; }
 
         /// <summary>Whether the client receives the invalidations of others, which must be on its node.</summary>
-        public bool IsPinned { get; private set; }
+        public bool IsPinned => _redirecting is { Count: > 0 };
+
+        /// <summary>Whether <see cref="Follow"/> has found its target.</summary>
+        public bool IsFollowing => _redirect is not null;
 
         internal Backend? Backend => _backend;
 
@@ -157,14 +162,25 @@ internal sealed class ReaderBalancer(TimeProvider time)
             balancer.WaitAsync(this, timeout, cancellationToken);
 
         /// <summary>Notes that the session has attached to a node, or with null that it has left it.</summary>
-        public void SetAttached(Upstream? node)
+        /// <param name="leave">Makes the session leave that node at once. It is called on the thread pool.</param>
+        public void SetAttached(Upstream? node, Action? leave = null)
         {
             lock (balancer._gate)
             {
                 Attached = node;
+                _leave = leave;
                 if (IsPinned && (node is not null || _backend is { IsSuspended: true }))
                 {
                     Assign(balancer.Find(node) ?? balancer.FindEmptiest());
+                }
+
+                // The invalidations of a client that stayed behind would go nowhere.
+                foreach (var client in _redirecting ?? [])
+                {
+                    if (client.Attached != Current && client._leave is { } follow)
+                    {
+                        ThreadPool.QueueUserWorkItem(_ => follow());
+                    }
                 }
             }
         }
@@ -174,11 +190,13 @@ internal sealed class ReaderBalancer(TimeProvider time)
         {
             lock (balancer._gate)
             {
+                _redirect?._redirecting!.Remove(this);
                 _redirect = balancer._placements.GetValueOrDefault(redirectId);
                 if (_redirect is { } target)
                 {
-                    target.IsPinned = true;
-                    target.SetAttached(target.Attached);
+                    target._redirecting ??= [];
+                    target._redirecting.Add(this);
+                    target.Assign(balancer.Find(target.Attached) ?? target._backend);
                 }
             }
         }
@@ -188,6 +206,7 @@ internal sealed class ReaderBalancer(TimeProvider time)
             lock (balancer._gate)
             {
                 balancer._placements.Remove(clientId);
+                _redirect?._redirecting!.Remove(this);
                 Assign(null);
             }
         }

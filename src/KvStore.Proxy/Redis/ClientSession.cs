@@ -24,10 +24,8 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     // How long a retired leader may stay silent. One that is reachable finishes its commands and says so sooner.
     private static readonly TimeSpan RetirementTimeout = TimeSpan.FromSeconds(1);
 
-    // How long a reader's new requests wait for the earlier replies, so that it can move. The last request that was
-    // sent can be incomplete, or blocked. The session then stays for a while.
+    // How long a reader that is to move waits for its replies. After that, its requests are repeated on the next node.
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromMilliseconds(50);
-    private static readonly TimeSpan DrainInterval = TimeSpan.FromSeconds(1);
 
     private readonly ReaderBalancer.Placement? _reader = isReader ? endpoint.Tracker.Readers.Add(id) : null;
     private readonly ClientInput _input = new(client.Transport.Input);
@@ -37,7 +35,6 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
 
     private TaskCompletionSource? _loginWait; // Completes at the login, or when the session leaves its node.
     private volatile TaskCompletionSource? _drained;
-    private long _lastDrainAt;
     private long _unauthenticatedBytes;
     private bool _hasBeenRelayed;
     private bool _isKnownSubscriber; // To the endpoint's SubscriberGate.
@@ -101,9 +98,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 }
 
                 _hasBeenRelayed = true;
-                _reader?.SetAttached(connection.Node);
                 finalFrame = await RelayAsync(connection);
-                _reader?.SetAttached(null);
                 UpdateSubscriberGate(node: null);
             }
 
@@ -111,6 +106,8 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             {
                 return;
             }
+
+            _reader?.SetAttached(null);
         }
     }
 
@@ -156,7 +153,8 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         }
 
         var node = connection.Node;
-        var hasFailed = finalFrame is null && !(isReader && _hasAbandonedNode);
+        var isRebalanced = isReader && _hasAbandonedNode && !node.Retired.IsCancellationRequested;
+        var hasFailed = finalFrame is null && !isRebalanced;
         if (!isReader)
         {
             endpoint.Tracker.ReportFailure(node);
@@ -227,6 +225,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         _loginWait = _ticket.IsAdmitted ? null : new(TaskCreationOptions.RunContinuationsAsynchronously);
         _unauthenticatedBytes = _state.Requests.EndPosition - _state.Requests.AnsweredPosition; // As the node counts.
         _hasAbandonedNode = false;
+        _reader?.SetAttached(connection.Node, leave: () => Abandon(connection));
         _state.Requests.TakeAnsweredBytes(); // The handshake has told the node of these.
         _input.Resume();
         var sending = SendRequestsAsync(connection);
@@ -276,8 +275,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 if (_reader?.Current is { } assigned && assigned != connection.Node && await TryDrainAsync())
                 {
                     _input.Reader.AdvanceTo(received.Buffer.Start);
-                    _hasAbandonedNode = true;
-                    connection.Stream.Abort();
+                    Abandon(connection);
                     return;
                 }
 
@@ -315,7 +313,13 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         }
     }
 
-    // Returns whether the reader has all its replies, and can move without noticing.
+    private void Abandon(NodeConnection connection)
+    {
+        _hasAbandonedNode = true;
+        connection.Stream.Abort();
+    }
+
+    // Returns whether the reader can move without noticing.
     private async ValueTask<bool> TryDrainAsync()
     {
         if (_state.IsBoundToNode || endpoint.Stopping.IsCancellationRequested)
@@ -325,14 +329,13 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
 
         var drained = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         Interlocked.Exchange(ref _drained, drained);
-        if (_state.Requests.AwaitsReply && endpoint.Time.GetElapsedTime(_lastDrainAt) > DrainInterval)
+        if (_state.Requests.AwaitsReply)
         {
             await drained.Task.WaitAsync(DrainTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            _lastDrainAt = endpoint.Time.GetTimestamp();
         }
 
         _drained = null;
-        return _state is { Requests.AwaitsReply: false, IsBoundToNode: false, MoveObstacle: null };
+        return _state is { IsBoundToNode: false, HasPartialReply: false, MoveObstacle: null };
     }
 
     private async Task<RelayFrame?> ReceiveRepliesAsync(NodeConnection connection)
@@ -443,8 +446,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             var hasNothingToAwait = _state.HasSubscriptions || !_state.Requests.AwaitsReply;
             if (!_isWaitingForClient && (_isNodeSilent || (isOverdue && hasNothingToAwait)))
             {
-                _hasAbandonedNode = true;
-                connection.Stream.Abort();
+                Abandon(connection);
             }
         }
     }

@@ -56,6 +56,8 @@ internal sealed class RedisEndpoint(
 
     public AttachQueue AttachQueue { get; } = new();
 
+    public AttachQueue ReaderAttachQueue { get; } = new();
+
     public SubscriberGate Subscribers { get; } = new(time);
 
     /// <remarks>The nodes' certificates are validated against the system's CAs, unless others are configured.</remarks>
@@ -106,7 +108,11 @@ internal sealed class RedisEndpoint(
     /// <summary>Waits until the requests in flight have their replies and every connection has closed.</summary>
     public Task StopAsync(CancellationToken cancellationToken) => _runTask;
 
-    public void Dispose() => AttachQueue.Dispose();
+    public void Dispose()
+    {
+        AttachQueue.Dispose();
+        ReaderAttachQueue.Dispose();
+    }
 
     /// <summary>Reports that a node's Redis listener could not be reached. A repeated cause is logged once.</summary>
     public void ReportFailure(Upstream node, Exception failure, bool isReader)

@@ -37,6 +37,7 @@ internal sealed class SessionAttacher(
     private readonly PipeWriter _output = client.Transport.Output;
     private readonly AdmissionTicket _ticket = client.GetTicket();
     private readonly IRoute _route = (IRoute?)reader ?? endpoint.Tracker;
+    private readonly AttachQueue _queue = reader is null ? endpoint.AttachQueue : endpoint.ReaderAttachQueue;
     private readonly long _redirectId = reader is null ? 0 : state.RedirectId;
     private int _remainingRestoreAttempts = MaxRestoreAttempts;
     private UnknownOutcomeReason _refusal = UnknownOutcomeReason.Refused; // Once no attempts remain.
@@ -144,8 +145,8 @@ internal sealed class SessionAttacher(
             if (node.Claim.RedisEndPoint is not null)
             {
                 using var turn = state.Attempts.IsInDoubt
-                    ? await endpoint.AttachQueue.WaitForRecoveryTurnAsync(attempt.Token)
-                    : await endpoint.AttachQueue.WaitForTurnAsync(urgent, attempt.Token);
+                    ? await _queue.WaitForRecoveryTurnAsync(attempt.Token)
+                    : await _queue.WaitForTurnAsync(urgent, attempt.Token);
                 try
                 {
                     // After any client's failed logins, the leader delays all logins from a proxy without credentials.
@@ -162,12 +163,12 @@ internal sealed class SessionAttacher(
                 {
                     // Keeping the turn paces all sessions together, however many wait for a leader that refuses them.
                     endpoint.ReportFailure(node, e, isReader: reader is not null);
-                    if (e is TunnelRefusedException refusal)
+                    var hasOtherNode = reader?.Current is { } other && other != node;
+                    if (e is TunnelRefusedException refusal && !hasOtherNode)
                     {
                         Refuse(refusal.Error);
                     }
 
-                    var hasOtherNode = reader?.Current is { } other && other != node;
                     await Task.Delay(hasOtherNode ? TimeSpan.Zero : RetryDelay, attempt.Token);
                     return null;
                 }
@@ -199,7 +200,7 @@ internal sealed class SessionAttacher(
                 var attempt = state.Attempts.StartAttempt(node, state.Requests.AfterIndex);
                 var handshake = new RelayHandshake(id, (IPEndPoint)client.RemoteEndPoint!, attempt)
                 {
-                    Reader = reader is null ? null : new RelayReader(GetPrimaryEndPoint(), _redirectId),
+                    Reader = reader is null ? null : new(GetPrimaryEndPoint(), _redirectId, reader.IsFollowing),
                 };
                 var isFull = !_ticket.IsAdmitted && !endpoint.Admission.HasRoom;
                 state.WriteRestoration(connection.Stream.Output, handshake, isFull);

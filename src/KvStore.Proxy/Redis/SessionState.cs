@@ -62,8 +62,11 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
     public bool IsCaching =>
         _subscriptions.Contains(InvalidationSubscription) || CommandClassifier.EnablesTracking(_settings);
 
-    /// <summary>Whether the client would notice a move: by a missed message, or an aborted transaction.</summary>
-    public bool IsBoundToNode => HasSubscriptions || CommandClassifier.RestoresWatch(_settings);
+    /// <summary>Whether a move would show: by a missed message, an aborted EXEC or a longer block.</summary>
+    public bool IsBoundToNode => HasSubscriptions
+        || WaitingSinceMs is null
+        || CommandClassifier.RestoresWatch(_settings)
+        || CommandClassifier.FindRedirectIds(_settings).Any();
 
     /// <summary>The client that receives this one's invalidations, or is about to; 0 for none.</summary>
     public long RedirectId => CommandClassifier.FindRedirectIds(Requests.Unanswered)

@@ -163,9 +163,6 @@ public sealed class StateMachine
         }
     }
 
-    /// <summary>An index after which no unapplied entry changes the ACL users. Thread-safe.</summary>
-    public long LastUsersIndex => PartialCache.Entries.LastUsersIndex;
-
     /// <summary>The keys that clients have used lately; null unless <see cref="TrackAccesses"/>. Thread-safe.</summary>
     internal AccessTable? Accesses { get; private set; }
 

@@ -8,7 +8,7 @@ namespace KvStore.Transport;
 public sealed record RelayHandshake(long ClientId, IPEndPoint ClientAddress, RelayAttempt Attempt)
 {
     private const int ArgumentCount = 8; // The first after the name is unused.
-    private const int ReaderArgumentCount = 10; // An earlier release refuses these, and so accepts no writes.
+    private const int ReaderArgumentCount = 11; // An earlier release refuses these, and so accepts no writes.
 
     /// <summary>Null for a client of the primary endpoint.</summary>
     public RelayReader? Reader { get; init; }
@@ -42,7 +42,7 @@ public sealed record RelayHandshake(long ClientId, IPEndPoint ClientAddress, Rel
         if (request.Count == ReaderArgumentCount)
         {
             CommandException.ThrowIf(!IPEndPoint.TryParse(request.GetString(8), out var primary));
-            reader = new RelayReader(primary!, request.GetInteger(9));
+            reader = new RelayReader(primary!, request.GetInteger(9), request.GetInteger(10) != 0);
         }
 
         return new(request.GetInteger(2), address!, attempt)
@@ -59,6 +59,8 @@ public sealed record RelayHandshake(long ClientId, IPEndPoint ClientAddress, Rel
     [
         RelayProtocol.Name, "", $"{ClientId}", $"{ClientAddress}", $"{StartPosition}", $"{AnsweredPosition}",
         Attempt.Format(), $"{PublishedPosition}",
-        .. Reader is null ? [] : new Reply[] { $"{Reader.Primary}", $"{Reader.RedirectId}" },
+        .. Reader is var (primary, redirectId, isKnown)
+            ? new Reply[] { $"{primary}", $"{redirectId}", isKnown ? "1" : "0" }
+            : [],
     ]);
 }

@@ -8,7 +8,8 @@ namespace KvStore.Transport;
 /// <param name="RedirectId">
 /// The client beside which the proxy has placed this one, because it gets this one's invalidations; 0 for none.
 /// </param>
-public sealed record RelayReader(IPEndPoint Primary, long RedirectId)
+/// <param name="IsRedirectKnown">False if that client is not among the proxy's readers.</param>
+public sealed record RelayReader(IPEndPoint Primary, long RedirectId, bool IsRedirectKnown)
 {
     /// <summary>Returns the ID in <c>CLIENT TRACKING ON REDIRECT id</c>; null for any other request.</summary>
     public static long? FindRedirectId(Arguments request)

@@ -51,7 +51,9 @@ internal static class ScriptCache
         Encoding.ASCII.GetBytes(sha1, rowKey);
         if (txn.Caller is IRedisCaller caller && (isReadOnly || caller.ReadOnlyError is not null))
         {
-            var unshared = (caller as RedisConnection)?.UnsharedScripts;
+            // A user who may only read must not be able to fill the log.
+            var client = caller as RedisConnection;
+            var unshared = isReadOnly && client?.Session.User?.IsRestricted != false ? null : client?.UnsharedScripts;
             if (unshared is null || !isEvictable || (FindRow(txn, rowKey) is null && !txn.HasCacheMiss))
             {
                 caller.LocalScripts.Add(sha1, source, isEvictable);

@@ -60,7 +60,7 @@ internal sealed class ScriptCommand : DataCommand, IExecutableCommand
             return ValueTask.CompletedTask;
         }
 
-        if (connection.FindRemoteLeader() is not null || connection.Tracking is { TracksReads: true })
+        if (connection.FindRemoteLeader() is not null || connection is { IsReader: false, Tracking.TracksReads: true })
         {
             // The script consults the connection's state while it runs, so later commands must not change that.
             return connection.ExecuteInOrderAsync(RunAloneAsync, request);

@@ -17,6 +17,15 @@ internal static class TrackingCommands
         }
 
         var redirectId = options.GetInteger("REDIRECT");
+        if (redirectId is not null && connection.Relay is { Reader: { } reader } relay)
+        {
+            // A reader that is changing its target has moved to the new one's node, where the old one is unknown.
+            redirectId = reader.RedirectId;
+            CommandException.ThrowIf(
+                !reader.IsRedirectKnown && !relay.IsRestoring,
+                "ERR The client ID you want redirect to does not exist on the reader endpoint of this proxy");
+        }
+
         var redirect = redirectId is null ? null : FindLatestConnection(connection, redirectId.Value);
         CommandException.ThrowIf(
             redirectId is not null && redirect is null, "ERR The client ID you want redirect to does not exist");

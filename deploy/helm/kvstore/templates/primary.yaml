@@ -104,6 +104,8 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "kvstore.labels" (list . "reader") | nindent 4 }}
 spec:
+  # The two connections of CLIENT TRACKING REDIRECT need the same proxy.
+  sessionAffinity: ClientIP
   internalTrafficPolicy: {{ ternary "Local" "Cluster" $primary.onEveryMachine }}
   selector: {{- include "kvstore.selector" (list . "primary") | nindent 4 }}
   ports:

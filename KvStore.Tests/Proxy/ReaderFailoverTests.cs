@@ -38,6 +38,17 @@ public sealed class ReaderFailoverTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_blocking_read_of_a_stream_that_is_not_cached_returns_no_old_entry()
+    {
+        await Test.Proxy.ExecuteAsync("XADD events 1-1 n old");
+        await Cluster.WaitForConvergenceAsync();
+        using var client = await Test.ConnectAsync();
+        await client.ExecuteAsync("GET other");
+
+        Assert.Equal("*-1", await client.ExecuteAsync("XREAD BLOCK 1 STREAMS events $"));
+    }
+
+    [Fact]
     public async Task Readers_use_the_leader_only_until_the_followers_return()
     {
         using var first = await Test.ConnectAsync();

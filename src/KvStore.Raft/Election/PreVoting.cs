@@ -17,6 +17,7 @@ internal sealed class PreVoting(
     private readonly long _requestIdBase = state.Random.NextInt64(1L << 48);
 
     private bool _hasConnectedToMajority;
+    private TimeSpan _fetchStartedAt = TimeSpan.MinValue;
 
     /// <summary>Whether enough nodes have recently responded to pre-votes to form an election quorum.</summary>
     public bool HasActiveMajority => state.Quorum.CanElect(GetRecentPreVotes().Select(preVote => preVote.Peer));
@@ -219,12 +220,7 @@ internal sealed class PreVoting(
             .Where(preVote => election.IsFromVoter(preVote.Peer, preVote.Response))
             .ToList();
 
-        // A leader without a majority goes on appending, so on slow links every pre-vote can be outdated on arrival.
-        // A refusal for a log that this node has reached since therefore counts as a grant.
-        var granted = voters
-            .FindAll(preVote => preVote.Response.IsGranted
-                || (preVote.Response.HasNewerLog && !state.Log.LastPosition.IsOlderThan(preVote.Response.LastPosition)))
-            .ConvertAll(preVote => preVote.Peer);
+        var granted = voters.Select(preVote => preVote.Peer).Where(peer => IsGrant(_preVotes[peer])).ToList();
         if (state.Quorum.CanElect(granted))
         {
             election.Campaign();
@@ -240,11 +236,20 @@ internal sealed class PreVoting(
         {
             var (source, _) = newerLogs.MaxBy(
                 preVote => (preVote.Response.LastPosition.Term, preVote.Response.LastPosition.Index));
+            _fetchStartedAt = state.Now;
             state.Output.Emit(new RaftEvent.LogFetchStarted(source.Id, state.LastIndex));
             state.Output.Send(source, new FetchRequest(state.Terms.StartsSince(state.CommitIndex), state.LastIndex));
             timer.IsPreCandidate = false; // Until the next round, which starts early when the fetch completes.
         }
     }
+
+    // A leader without a majority goes on appending, so on slow links every pre-vote can be outdated on arrival. A
+    // refusal for a log that this node has received since therefore counts. After a fetch it must ask again, because
+    // the leader may have recovered meanwhile.
+    private bool IsGrant(PreVoteResult preVote) => preVote.Response.IsGranted
+        || (preVote.Response.HasNewerLog
+            && preVote.SentAt > _fetchStartedAt
+            && !state.Log.LastPosition.IsOlderThan(preVote.Response.LastPosition));
 
     private IEnumerable<(Peer Peer, PreVoteResponse Response)> GetRecentPreVotes() =>
         from preVote in _preVotes

@@ -47,7 +47,7 @@ public sealed class ReadyMessageTests
         };
 
         Assert.StartsWith(expected, message.ConnectionString, StringComparison.Ordinal);
-        Assert.Equal("db", ConfigurationOptions.Parse(message.ConnectionString).SslHost);
+        Assert.Equal(isSharded ? 1 : 2, ConfigurationOptions.Parse(message.ConnectionString).EndPoints.Count);
         Assert.Contains("  Redis reader   rediss://db:6391", message.ToString(), StringComparison.Ordinal);
     }
 

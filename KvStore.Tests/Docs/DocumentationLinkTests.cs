@@ -23,7 +23,7 @@ public sealed partial class DocumentationLinkTests
     [
         "AddKubernetesEnvironment", "BacklogPolicy", "EventSource", "LockTake", "RedisSentinel", "SentinelClient",
         "WithRetry", "SSL_CERT_FILE", "AddKeyedRedisDistributedCache", "AddKeyedRedisOutputCache",
-        "KVSTORE_HOST", "KVSTORE_HTTPURI", "KVSTORE_PASSWORD", "KVSTORE_PORT", "KVSTORE_URI",
+        "KVSTORE_HOST", "KVSTORE_HTTPURI", "KVSTORE_PASSWORD", "KVSTORE_PORT", "KVSTORE_READERURI", "KVSTORE_URI",
     ];
 
     private static readonly string[] SourceExtensions = [".cs", ".razor", ".proto", ".csproj", ".yml", ".yaml", ".py"];

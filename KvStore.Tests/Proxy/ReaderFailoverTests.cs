@@ -22,7 +22,10 @@ public sealed class ReaderFailoverTests : IAsyncLifetime
         using var client = await Test.ConnectAsync();
         var node = await Test.FindNodeAsync(client);
         await client.ExecuteAsync("SELECT 2");
-        var reading = client.ExecuteAsync("XREAD BLOCK 0 STREAMS events $");
+
+        // The first reply travels with the ID that the follower has put in place of the $.
+        await client.SendPipelineAsync("PING", "XREAD BLOCK 0 STREAMS events $");
+        Assert.Equal("+PONG", await client.ReadReplyAsync());
         await Test.WaitUntilBlockedAsync(node);
 
         await (fault switch
@@ -31,9 +34,9 @@ public sealed class ReaderFailoverTests : IAsyncLifetime
             "paused" => Cluster.PauseReplicationAsync(node),
             _ => Cluster.RemoveMemberEventuallyAsync(Cluster.Leader, node),
         });
-        await writer.ExecutePipelineAsync("SELECT 2", "XADD events 1-1 n new");
+        Assert.Equal(["+OK", "$3 1-1"], await writer.ExecutePipelineAsync("SELECT 2", "XADD events 1-1 n new"));
 
-        Assert.EndsWith("$3 new", await reading);
+        Assert.EndsWith("$3 new", await client.ReadReplyAsync());
         await WaitForNodesAsync([client], node == "follower1" ? "follower2" : "follower1");
     }
 
@@ -41,9 +44,18 @@ public sealed class ReaderFailoverTests : IAsyncLifetime
     public async Task A_blocking_read_of_a_stream_that_is_not_cached_returns_no_old_entry()
     {
         await Test.Proxy.ExecuteAsync("XADD events 1-1 n old");
+
+        // Large neighbors keep the stream out of the blocks that a node reads when it starts.
+        var neighbors = Enumerable.Range(0, 200).Select(i => $"{(char)('a' + (i % 26))}{i} {new string('v', 3000)}");
+        await Test.Proxy.ExecuteAsync($"MSET {string.Join(' ', neighbors)}");
         await Cluster.WaitForConvergenceAsync();
+        await Test.Proxy.ExecuteAsync("SET other 1");
+        await Cluster.WaitForConvergenceAsync();
+        await Cluster.StopNodeAsync("follower1");
+        await Cluster.StartNodeAsync("follower1");
+        await Cluster.PauseReplicationAsync("follower2");
         using var client = await Test.ConnectAsync();
-        await client.ExecuteAsync("GET other");
+        await WaitForNodesAsync([client], "follower1");
 
         Assert.Equal("*-1", await client.ExecuteAsync("XREAD BLOCK 1 STREAMS events $"));
     }

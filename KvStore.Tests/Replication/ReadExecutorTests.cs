@@ -38,6 +38,9 @@ public sealed class ReadExecutorTests : IDisposable
         using var threads = new SocketThreads(isEnabled: false);
         using var node = StartReplica(threads);
         var reads = node.GetRequiredService<ReadExecutor>();
+        var replica = node.GetRequiredService<Replica>();
+        await Eventually.IsTrueAsync(
+            "the node to lead", () => Task.FromResult(!isLinearizable || replica.Status.IsLeader));
 
         Assert.Equal([ExecutionMode.ThreadPool], await ReadKeyAsync(reads, isLinearizable));
         Assert.Equal([ExecutionMode.Inline], await ReadKeyAsync(reads, isLinearizable));
@@ -80,8 +83,7 @@ public sealed class ReadExecutorTests : IDisposable
         isCallingThread.Value = false; // After the await, the thread pool can reuse this thread for the read.
         var outcome = (await reading).Outcome;
 
-        // The node's only peer is not running, so the node never becomes the leader.
-        Assert.Equal(isLinearizable ? ReadOutcome.NotLeader : ReadOutcome.Ready, outcome);
+        Assert.Equal(ReadOutcome.Ready, outcome);
         Assert.Equal("value", value);
         return threads;
 
@@ -98,12 +100,8 @@ public sealed class ReadExecutorTests : IDisposable
         var options = new NodeOptions
         {
             NodeId = "node",
-            Nodes = ["node", "other"],
-            Addresses =
-            [
-                new NodeAddress("node", new Uri("http://localhost:1")),
-                new NodeAddress("other", new Uri("http://localhost:2")),
-            ],
+            Nodes = ["node"],
+            Addresses = [new NodeAddress("node", new Uri("http://localhost:1"))],
             DataDirectory = _folder.Path,
             Connections = new(0, TimeSpan.Zero, 0, UsesRuntimeSockets: !OperatingSystem.IsLinux()),
         };

@@ -14,6 +14,8 @@ internal sealed class MembershipNotifier(RedisServer server)
     // The other members that clients know of. The address is null until a poll finds the member available.
     private readonly Dictionary<string, Announcement> _announced = [];
 
+    private long _polledAt;
+
     /// <summary>Runs until the node stops.</summary>
     public Task RunAsync(CancellationToken stopping) =>
         Task.WhenAll(AnnounceChangesAsync(stopping), DisconnectUnlessMemberAsync(stopping));
@@ -120,11 +122,12 @@ internal sealed class MembershipNotifier(RedisServer server)
         }
     }
 
-    // Silence counts up to the last bytes from any peer. A node that was itself held up thus blames nobody.
+    // Silence counts up to the previous poll. A node that was itself held up has then read what was waiting.
     private List<string> FindSilentPeers()
     {
         var members = server.Peers.Members;
-        var latest = members.Max(peer => peer.Connection?.LastReceivedAt) ?? 0;
+        var latest = _polledAt;
+        _polledAt = server.Time.GetTimestamp();
         return
         [
             .. from peer in members

@@ -525,6 +525,9 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     // An exception costs as much as many short requests, so the errors that any client can get are not thrown.
     private void Reject(Arguments request, string error)
     {
+        // The reader has already left the node of the client that was to keep getting its invalidations.
+        connection.IsClosing |=
+            connection is { IsReader: true, Tracking.Redirect: not null } && RelayReader.FindRedirectId(request) > 0;
         _calls.RecordIfRejected(request);
         var reply = Reply.Error(error);
         _replies.Add(_calls.Current is null ? MultiTransaction.OnRejected(connection, request, reply) : reply);

@@ -40,7 +40,6 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
     private bool _isKnownSubscriber; // To the endpoint's SubscriberGate.
     private volatile TunnelStream? _relayedStream;
     private volatile bool _isAborted;
-    private volatile bool _hasAbandonedNode;
     private volatile bool _isNodeSilent;
     private volatile bool _isWaitingForClient;
 
@@ -147,13 +146,13 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         }
 
         // The node or this proxy has dropped this one client, for example because it does not read or log in.
-        if (finalFrame is null && !connection.Stream.Tunnel.IsClosed && !_hasAbandonedNode)
+        if (finalFrame is null && !connection.Stream.Tunnel.IsClosed && !connection.IsAbandoned)
         {
             return false;
         }
 
         var node = connection.Node;
-        var isRebalanced = isReader && _hasAbandonedNode && !node.Retired.IsCancellationRequested;
+        var isRebalanced = isReader && connection.IsAbandoned && !node.Retired.IsCancellationRequested;
         var hasFailed = finalFrame is null && !isRebalanced;
         if (!isReader)
         {
@@ -224,8 +223,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         await using var dropping = _ticket.Dropped.Register(connection.Stream.Abort);
         _loginWait = _ticket.IsAdmitted ? null : new(TaskCreationOptions.RunContinuationsAsynchronously);
         _unauthenticatedBytes = _state.Requests.EndPosition - _state.Requests.AnsweredPosition; // As the node counts.
-        _hasAbandonedNode = false;
-        _reader?.SetAttached(connection.Node, leave: () => Abandon(connection));
+        _reader?.SetAttached(connection.Node, leave: connection.Abandon);
         _state.Requests.TakeAnsweredBytes(); // The handshake has told the node of these.
         _input.Resume();
         var sending = SendRequestsAsync(connection);
@@ -275,7 +273,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 if (_reader?.Current is { } assigned && assigned != connection.Node && await TryDrainAsync())
                 {
                     _input.Reader.AdvanceTo(received.Buffer.Start);
-                    Abandon(connection);
+                    connection.Abandon();
                     return;
                 }
 
@@ -313,16 +311,10 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         }
     }
 
-    private void Abandon(NodeConnection connection)
-    {
-        _hasAbandonedNode = true;
-        connection.Stream.Abort();
-    }
-
     // Returns whether the reader can move without noticing.
     private async ValueTask<bool> TryDrainAsync()
     {
-        if (_state.IsBoundToNode || endpoint.Stopping.IsCancellationRequested)
+        if (_input.IsStopped || _state.IsBoundToNode || endpoint.Stopping.IsCancellationRequested)
         {
             return false;
         }
@@ -335,7 +327,9 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         }
 
         _drained = null;
-        return _state is { IsBoundToNode: false, HasPartialReply: false, MoveObstacle: null };
+        return !_input.IsStopped
+            && _state is { IsBoundToNode: false, HasPartialReply: false, MoveObstacle: null }
+            && !endpoint.Commands.MayBlock(_state.Requests.CopyUnanswered());
     }
 
     private async Task<RelayFrame?> ReceiveRepliesAsync(NodeConnection connection)
@@ -446,7 +440,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             var hasNothingToAwait = _state.HasSubscriptions || !_state.Requests.AwaitsReply;
             if (!_isWaitingForClient && (_isNodeSilent || (isOverdue && hasNothingToAwait)))
             {
-                Abandon(connection);
+                connection.Abandon();
             }
         }
     }

@@ -3,7 +3,7 @@ using KvStore.Transport;
 
 namespace KvStore.Proxy;
 
-/// <summary>All that a proxy knows of Redis commands. It asks only after a failure.</summary>
+/// <summary>All that a proxy knows of Redis commands. It asks only when a session moves or fails.</summary>
 /// <param name="IsBlocking">Returns whether a request can block its client, like <c>BRPOP</c>.</param>
 public sealed record CommandClassifier(Func<Arguments, bool> IsBlocking)
 {
@@ -19,6 +19,9 @@ public sealed record CommandClassifier(Func<Arguments, bool> IsBlocking)
             Reply.Error(error).WriteTo(output, isResp3: false);
         }
     }
+
+    /// <summary>Returns whether any of some requests can block its client.</summary>
+    internal bool MayBlock(ReadOnlyMemory<byte> requests) => Parse(requests).Any(IsBlocking);
 
     /// <summary>Returns the contexts of the <c>TRACEPARENT</c> commands among some requests.</summary>
     internal static IEnumerable<ActivityContext> FindTraceParents(ReadOnlyMemory<byte> requests) =>

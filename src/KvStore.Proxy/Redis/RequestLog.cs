@@ -115,6 +115,15 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
         }
     }
 
+    /// <summary>Copies <see cref="Unanswered"/> while replies may arrive. The log must be complete.</summary>
+    public byte[] CopyUnanswered()
+    {
+        lock (_gate)
+        {
+            return Unanswered.ToArray();
+        }
+    }
+
     /// <summary>Returns by how much <see cref="AnsweredPosition"/> has grown since the previous call.</summary>
     public int TakeAnsweredBytes()
     {

@@ -175,6 +175,11 @@ internal static class StreamCommands
             return StreamReplies.FormatRange(stream, StreamId.Min, StreamId.Max, isReverse: true, count: 1);
         }
 
+        if (txn.HasCacheMiss)
+        {
+            return Array.Empty<Reply>(); // The stream only seems to be missing, so its last ID must not be pinned.
+        }
+
         if (IsRelativeId(idText))
         {
             // Pin the current last ID, so that later attempts return the entries added since the client blocked.

@@ -151,6 +151,8 @@ public sealed class ReaderEndpointTests(ReaderScenario shared) : IClassFixture<R
             using var target = await shared.ConnectAsync();
             var id = await target.ExecuteAsync("CLIENT ID");
             Assert.Equal("+OK", await client.ExecuteAsync($"CLIENT TRACKING ON REDIRECT {id[1..]}"));
+            Assert.StartsWith("-ERR", await client.ExecuteAsync($"CLIENT TRACKING ON REDIRECT {id[1..]} BCAST"));
+            Assert.StartsWith("-ERR The client ID", await client.ExecuteAsync("CLIENT TRACKING ON REDIRECT 987654"));
             Assert.Equal(id, await client.ExecuteAsync("CLIENT GETREDIR"));
         }
     }

@@ -53,6 +53,9 @@ internal sealed class RelayedSession(
     /// <inheritdoc cref="RelayHandshake.Reader"/>
     public RelayReader? Reader { get; } = handshake.Reader;
 
+    /// <summary>Whether a reader's tracking was restored with the target that its next request asks for.</summary>
+    public bool HasReplacedRedirect { get; set; }
+
     /// <summary>Collects the replies for the log.</summary>
     public required ReceiptWriter Receipts { get; init; }
 

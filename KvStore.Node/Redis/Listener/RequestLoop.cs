@@ -526,8 +526,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     private void Reject(Arguments request, string error)
     {
         // The reader has already left the node of the client that was to keep getting its invalidations.
-        connection.IsClosing |=
-            connection is { IsReader: true, Tracking.Redirect: not null } && RelayReader.FindRedirectId(request) > 0;
+        connection.IsClosing |= connection.Relay is { HasReplacedRedirect: true };
         _calls.RecordIfRejected(request);
         var reply = Reply.Error(error);
         _replies.Add(_calls.Current is null ? MultiTransaction.OnRejected(connection, request, reply) : reply);

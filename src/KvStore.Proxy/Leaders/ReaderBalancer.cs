@@ -153,9 +153,6 @@ internal sealed class ReaderBalancer(TimeProvider time)
         /// <summary>Whether the client receives the invalidations of others, which must be on its node.</summary>
         public bool IsPinned => _redirecting is { Count: > 0 };
 
-        /// <summary>Whether <see cref="Follow"/> has found its target.</summary>
-        public bool IsFollowing => _redirect is not null;
-
         internal Backend? Backend => _backend;
 
         public ValueTask<Upstream?> WaitAsync(TimeSpan timeout, CancellationToken cancellationToken) =>
@@ -186,10 +183,16 @@ internal sealed class ReaderBalancer(TimeProvider time)
         }
 
         /// <summary>Keeps the client beside the target of its <c>CLIENT TRACKING REDIRECT</c>, if any.</summary>
-        public void Follow(long redirectId)
+        /// <returns>False if there is no such client, in which case an earlier target remains.</returns>
+        public bool TryFollow(long redirectId)
         {
             lock (balancer._gate)
             {
+                if (redirectId != 0 && !balancer._placements.ContainsKey(redirectId))
+                {
+                    return false;
+                }
+
                 _redirect?._redirecting!.Remove(this);
                 _redirect = balancer._placements.GetValueOrDefault(redirectId);
                 if (_redirect is { } target)
@@ -198,6 +201,8 @@ internal sealed class ReaderBalancer(TimeProvider time)
                     target._redirecting.Add(this);
                     target.Assign(balancer.Find(target.Attached) ?? target._backend);
                 }
+
+                return _redirect is not null;
             }
         }
 

@@ -39,6 +39,7 @@ internal sealed class SessionAttacher(
     private readonly IRoute _route = (IRoute?)reader ?? endpoint.Tracker;
     private readonly AttachQueue _queue = reader is null ? endpoint.AttachQueue : endpoint.ReaderAttachQueue;
     private readonly long _redirectId = reader is null ? 0 : state.RedirectId;
+    private bool _isRedirectKnown;
     private int _remainingRestoreAttempts = MaxRestoreAttempts;
     private UnknownOutcomeReason _refusal = UnknownOutcomeReason.Refused; // Once no attempts remain.
 
@@ -50,7 +51,7 @@ internal sealed class SessionAttacher(
     public async Task<NodeConnection?> AttachAsync()
     {
         input.Resume();
-        reader?.Follow(_redirectId);
+        _isRedirectKnown = reader?.TryFollow(_redirectId) == true;
         state.WaitingSinceMs ??= Environment.TickCount64;
         using var stopped = new CancellationTokenSource();
         await using var stopping = endpoint.Stopping.Register(() => Stop(stopped));
@@ -200,7 +201,7 @@ internal sealed class SessionAttacher(
                 var attempt = state.Attempts.StartAttempt(node, state.Requests.AfterIndex);
                 var handshake = new RelayHandshake(id, (IPEndPoint)client.RemoteEndPoint!, attempt)
                 {
-                    Reader = reader is null ? null : new(GetPrimaryEndPoint(), _redirectId, reader.IsFollowing),
+                    Reader = reader is null ? null : new(GetPrimaryEndPoint(), _redirectId, _isRedirectKnown),
                 };
                 var isFull = !_ticket.IsAdmitted && !endpoint.Admission.HasRoom;
                 state.WriteRestoration(connection.Stream.Output, handshake, isFull);

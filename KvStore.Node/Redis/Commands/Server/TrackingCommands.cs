@@ -20,7 +20,12 @@ internal static class TrackingCommands
         if (redirectId is not null && connection.Relay is { Reader: { } reader } relay)
         {
             // A reader that is changing its target has moved to the new one's node, where the old one is unknown.
-            redirectId = reader.RedirectId;
+            if (relay.IsRestoring && reader.IsRedirectKnown && redirectId != reader.RedirectId)
+            {
+                redirectId = reader.RedirectId;
+                relay.HasReplacedRedirect = true;
+            }
+
             CommandException.ThrowIf(
                 !reader.IsRedirectKnown && !relay.IsRestoring,
                 "ERR The client ID you want redirect to does not exist on the reader endpoint of this proxy");
@@ -32,6 +37,7 @@ internal static class TrackingCommands
         ValidateModes(options, connection.Tracking);
         var existingPrefixes = connection.Tracking?.Prefixes ?? PrefixSet.Empty;
         var prefixes = options.Has("BCAST") ? MergePrefixes(request, options, existingPrefixes) : null;
+        connection.Relay?.HasReplacedRedirect &= connection.Relay.IsRestoring;
 
         connection.Tracking ??= new TrackingClient(connection.Invalidations);
         var tracking = connection.Tracking;

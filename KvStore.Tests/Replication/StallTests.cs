@@ -9,6 +9,22 @@ public sealed class StallTests
     private const int LimitSeconds = 10;
 
     [Theory]
+    [InlineData(false, 3)]
+    [InlineData(true, 6)]
+    public void A_thread_that_waits_for_a_CPU_costs_the_leadership_later_than_a_blocked_one(bool isStarved, int seconds)
+    {
+        var sample = new ThreadSample(TimeSpan.Zero, IsRunnable: isStarved);
+        var stall = new Stall(limitSeconds: 30, sample);
+        for (var i = 0; i < seconds; i++)
+        {
+            Assert.False(stall.PreventsLeading);
+            stall.AddSecond(sample);
+        }
+
+        Assert.True(stall.PreventsLeading);
+    }
+
+    [Theory]
     [InlineData(9, 0, false, "Blocked", false)]
     [InlineData(10, 0, false, "Blocked", true)]
     [InlineData(11, 125, false, "Blocked", true)] // One slow read after another.

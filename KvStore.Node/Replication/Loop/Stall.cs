@@ -10,6 +10,9 @@ namespace KvStore.Node.Replication;
 /// <param name="first">The sample at the start of the stall; null if there is none.</param>
 internal sealed class Stall(int limitSeconds, ThreadSample? first)
 {
+    /// <summary>The duration from which a stall is reported.</summary>
+    public const int WarningSeconds = 3;
+
     private ThreadSample? _previous = first;
     private double _blockedSeconds;
     private double _busySeconds;
@@ -19,6 +22,12 @@ internal sealed class Stall(int limitSeconds, ThreadSample? first)
     public int Seconds { get; private set; }
 
     public int LimitSeconds => limitSeconds;
+
+    /// <summary>
+    /// Whether another node should lead. A thread that only waits for a CPU gets twice the time: it still works, and
+    /// nodes that start together on one busy machine are all about as slow.
+    /// </summary>
+    public bool PreventsLeading => Seconds >= (Cause == StallCause.Starved ? 2 * WarningSeconds : WarningSeconds);
 
     /// <summary>Whether the process must exit.</summary>
     public bool IsFatal => UnstarvedSeconds >= limitSeconds;

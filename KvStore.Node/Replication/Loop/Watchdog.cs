@@ -19,7 +19,6 @@ internal sealed class Watchdog(
     TimeProvider time,
     ILogger log) : IDisposable
 {
-    private const int WarningSeconds = 3;
     private const int LoopLimitSeconds = 10;
 
     // A socket thread that is only overloaded gets time to recover, since its clients leave with the leadership.
@@ -62,7 +61,7 @@ internal sealed class Watchdog(
         }
     }
 
-    private static bool IsStalled(WatchedThread thread) => thread.Stall?.Seconds >= WarningSeconds;
+    private static bool IsStalled(WatchedThread thread) => thread.Stall?.Seconds >= Stall.WarningSeconds;
 
     private void OnTick()
     {
@@ -105,7 +104,7 @@ internal sealed class Watchdog(
             exit($"{Describe(stuck)}.");
         }
 
-        setSocketsStalled(Array.Exists(_probes, static probe => IsStalled(probe.Thread)));
+        setSocketsStalled(Array.Exists(_probes, static probe => probe.Thread.Stall?.PreventsLeading == true));
         var stalled = threads.Find(IsStalled);
         _problem = stalled is null ? null : $"{nodeId} is stalled: {Describe(stalled)}. {DescribeOutlook(stalled)}";
         var previous = _reported;
@@ -131,7 +130,8 @@ internal sealed class Watchdog(
 
     private string DescribeOutlook(WatchedThread thread)
     {
-        var leadership = thread == Loop ? "" : "Its clients get no replies, so the node avoids leadership. ";
+        var avoidsLeadership = thread != Loop && thread.Stall!.PreventsLeading;
+        var leadership = avoidsLeadership ? "Its clients get no replies, so the node avoids leadership. " : "";
         return thread.Stall!.Cause == StallCause.Starved
             ? $"{leadership}Give the node more CPU time, or reduce the load on its machine."
             : $"{leadership}The node exits if this lasts for {thread.Stall.LimitSeconds} s.";

@@ -526,7 +526,8 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     private void Reject(Arguments request, string error)
     {
         // The reader has already left the node of the client that was to keep getting its invalidations.
-        connection.IsClosing |= connection.Relay is { HasReplacedRedirect: true };
+        connection.IsClosing |=
+            connection.Relay is { HasReplacedRedirect: true } && RelayReader.FindRedirectId(request) is not null;
         _calls.RecordIfRejected(request);
         var reply = Reply.Error(error);
         _replies.Add(_calls.Current is null ? MultiTransaction.OnRejected(connection, request, reply) : reply);

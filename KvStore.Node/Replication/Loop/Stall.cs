@@ -27,7 +27,7 @@ internal sealed class Stall(int limitSeconds, ThreadSample? first)
     /// Whether another node should lead. A thread that only waits for a CPU gets twice the time: it still works, and
     /// nodes that start together on one busy machine are all about as slow.
     /// </summary>
-    public bool PreventsLeading => Seconds >= (Cause == StallCause.Starved ? 2 * WarningSeconds : WarningSeconds);
+    public bool PreventsLeading { get; private set; }
 
     /// <summary>Whether the process must exit.</summary>
     public bool IsFatal => UnstarvedSeconds >= limitSeconds;
@@ -70,5 +70,6 @@ internal sealed class Stall(int limitSeconds, ThreadSample? first)
         }
 
         _previous = sample;
+        PreventsLeading |= Seconds >= (Cause == StallCause.Starved ? 2 * WarningSeconds : WarningSeconds);
     }
 }

@@ -29,7 +29,7 @@ internal sealed class Watchdog(
     private readonly Lock _gate = new();
     private readonly SocketProbe[] _probes = [.. sockets.Pollers.Select(poller => new SocketProbe(poller))];
     private ITimer? _timer; // Null once disposed.
-    private (WatchedThread Thread, StallCause Cause)? _reported;
+    private (WatchedThread Thread, StallCause Cause, bool PreventsLeading)? _reported;
     private volatile string? _problem;
 
     /// <summary>The replication loop, whose units of work are its iterations.</summary>
@@ -90,7 +90,7 @@ internal sealed class Watchdog(
         }
     }
 
-    // Returns whether the stalled thread or the cause has changed.
+    // Returns whether the stalled thread, the cause or its consequence has changed.
     private bool CheckThreads()
     {
         Array.ForEach(_probes, static probe => probe.SendUnlessPending());
@@ -108,7 +108,7 @@ internal sealed class Watchdog(
         var stalled = threads.Find(IsStalled);
         _problem = stalled is null ? null : $"{nodeId} is stalled: {Describe(stalled)}. {DescribeOutlook(stalled)}";
         var previous = _reported;
-        _reported = stalled is null ? null : (stalled, stalled.Stall!.Cause);
+        _reported = stalled is null ? null : (stalled, stalled.Stall!.Cause, stalled.Stall.PreventsLeading);
         return _reported != previous;
     }
 

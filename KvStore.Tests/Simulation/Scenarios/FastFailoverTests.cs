@@ -8,6 +8,26 @@ namespace KvStore.Tests.Simulation;
 public sealed class FastFailoverTests
 {
     [Fact]
+    public void A_follower_gives_up_on_a_leader_that_asks_for_a_pre_vote_in_its_own_term()
+    {
+        var cluster = new Scenario(writeQuorum: null, nodeCount: 3);
+        var raft = cluster.GetRaft("follower1");
+        cluster.World.Network.Filter = (from, _, _) => from != "leader";
+        cluster.Wait(0.1);
+        Assert.True(raft.HasActiveLeader);
+
+        var request = new PreVote(raft.Terms.PositionAt(raft.LastIndex), RequestId: 1)
+        {
+            ClusterId = raft.ClusterId,
+            Term = raft.Term,
+        };
+        cluster.World.GetMachine("follower1").Post(replica => replica.Receive("leader", request));
+        cluster.Wait(0.01);
+
+        Assert.False(raft.HasActiveLeader);
+    }
+
+    [Fact]
     public void The_preferred_leader_wins_after_a_restart_in_which_the_nodes_connect_slowly()
     {
         var cluster = new Scenario(writeQuorum: null, nodeCount: 3);

@@ -114,6 +114,12 @@ internal sealed class PreVoting(
     {
         election.ObservePreVote(peer);
 
+        // A leader asks for pre-votes in its own term only after a restart. Its traffic must not pass for a leader's.
+        if (state.Follower?.Leader == peer && request.Term == state.Term && state.HasActiveLeader)
+        {
+            timer.GiveUpOnLeader(new(LeaderChangeReason.Disconnected, $"{peer.Id} restarted"));
+        }
+
         // A cooldown lets the others go first. The preferred leader campaigns as soon as it starts, so in a fast crash
         // loop it would win every election and never commit anything.
         var couldVote = !state.HasActiveLeader

@@ -273,6 +273,29 @@ public sealed class ScenarioTests
         Assert.False(cluster.GetRaft("leader").IsTransferringLeadership);
     }
 
+    // Seed 840920: a follower that seemed full again for a moment was passed over as the successor.
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public void A_delayed_response_does_not_replace_what_its_sender_has_reported_since(int writeCount)
+    {
+        var cluster = new Scenario();
+        var follower = cluster.GetRaft("leader").FindFollower("follower1")!;
+        var delayed = follower.LastResponse! with { IsApplyBehind = true, ProbeNumber = 0 };
+        cluster.Write("leader", count: writeCount);
+        cluster.Wait(1);
+        bool? isBehind = null;
+
+        cluster.World.Leader!.Post(leader =>
+        {
+            leader.Receive("follower1", delayed);
+            isBehind = follower.LastResponse!.IsApplyBehind;
+        });
+        cluster.WaitUntil(() => isBehind is not null);
+
+        Assert.False(isBehind);
+    }
+
     // The successor may well reach the majority that the leader has lost.
     [Fact]
     public void A_leader_without_a_quorum_releases_blocked_clients_once_its_successor_has_campaigned()

@@ -168,6 +168,22 @@ public sealed class SlowDiskScenarioTests
         Assert.True(_cluster.AssertWritesResume() <= 0.5);
     }
 
+    // Seed 831535.
+    [Fact]
+    public void A_transfer_that_allows_for_slow_disks_does_not_wait_that_long_for_a_lost_message()
+    {
+        Start();
+        var sentCount = 0;
+        World.Network.Filter = (_, _, message) => message is not TimeoutNow || ++sentCount > 1;
+        var syncTime = TimeSpan.FromSeconds(5);
+
+        World.Leader!.Post(leader =>
+            leader.RaftNode.TransferLeadership("follower1", LeaderChange.Unknown, syncTime, syncTime));
+        _cluster.Wait(1);
+
+        Assert.Equal("follower1", _cluster.Leader);
+    }
+
     // The shutdown does not wait for as long as this transfer takes.
     [Fact]
     public void On_slow_shared_storage_a_leader_that_exits_during_its_transfer_is_replaced()

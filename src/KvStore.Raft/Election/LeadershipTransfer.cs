@@ -67,7 +67,7 @@ internal sealed class LeadershipTransfer(RaftState state)
 
             // The target skips the pre-vote, so it can learn the cluster time only from this node (Rule 15).
             state.Leader!.Sender.SendHeartbeat(_target);
-            state.Output.Send(_target.Peer, new TimeoutNow { Change = _change });
+            SendTimeoutNow();
         }
         else if (state.Now >= _deadline)
         {
@@ -88,8 +88,19 @@ internal sealed class LeadershipTransfer(RaftState state)
         }
     }
 
+    /// <summary>Repeats <see cref="TimeoutNow"/>, which may have been lost. A candidate ignores it.</summary>
+    public void OnHeartbeat()
+    {
+        if (IsTargetCampaigning)
+        {
+            SendTimeoutNow();
+        }
+    }
+
     /// <summary>Restarts the target's time to catch up, because this node has sent it nothing for a while.</summary>
     public void OnProcessPause() => _deadline = _hasSentTimeoutNow ? _deadline : null;
+
+    private void SendTimeoutNow() => state.Output.Send(_target!.Peer, new TimeoutNow { Change = _change });
 
     private void Abort(Progress target)
     {

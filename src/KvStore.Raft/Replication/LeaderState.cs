@@ -266,6 +266,7 @@ internal sealed class LeaderState(
         {
             _nextHeartbeatAt = TimeSpans.Min(state.Now + RaftTimeouts.Heartbeat, _nextCheckAt);
             BroadcastHeartbeat();
+            Transfer.OnHeartbeat();
         }
 
         Transfer.Tick();

@@ -59,7 +59,9 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
     {
         var follower = leader.GetProgress(peer);
         follower.HasResponded = true;
-        if (response.ProbeNumber > 0 && !follower.IsProbed && response.ProbeNumber == follower.PendingProbeNumber)
+        var isProbeResponse =
+            response.ProbeNumber > 0 && !follower.IsProbed && response.ProbeNumber == follower.PendingProbeNumber;
+        if (isProbeResponse)
         {
             if (response.NeedsProbe)
             {
@@ -82,6 +84,12 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
             return;
         }
 
+        if (!isProbeResponse && IsOvertaken(response, follower.LastResponse!))
+        {
+            AdvanceVisible(follower, response); // Later responses do not repeat the entries that it lists.
+            return;
+        }
+
         follower.LastResponse = response;
         follower.WallClockOffsetMs = response.WallClockMs - (long)state.Now.TotalMilliseconds;
         AdvanceMatchIndex(follower, response.MatchIndex);
@@ -96,6 +104,10 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
             follower.LatestLoss = null;
         }
     }
+
+    // Between two probes, neither number decreases on the follower.
+    private static bool IsOvertaken(AppendResponse response, AppendResponse latest) =>
+        response.MatchIndex < latest.MatchIndex || response.LeaseRequestMs < latest.LeaseRequestMs;
 
     // On a link that keeps failing, a follower can make up for each loss and still fall further behind.
     private bool HasRecovered(Progress follower, TimeSpan lostAt, long lastIndex) => follower.Peer.SnapshotIndex > 0

@@ -40,16 +40,19 @@ public sealed class LoadGeneratorTests
     }
 
     [Theory]
-    [InlineData(new[] { 3, 3, 3, 91 }, 0.3)]
-    [InlineData(new[] { 20 }, 0.05)]
-    public async Task A_late_last_response_lowers_the_throughput_only_of_a_slow_server(int[] seconds, double expected)
+    [InlineData(new[] { 3, 3, 3, 91 }, 0, 0.3)]
+    [InlineData(new[] { 20 }, 0, 0.05)]
+    [InlineData(new[] { 11, 1, 3, 3, 3, 91 }, 12, 0.3)]
+    public async Task The_throughput_omits_the_ramp_up_and_a_late_last_response_unless_the_server_is_slow(
+        int[] seconds, int rampUpSeconds, double expected)
     {
         using var server = new TcpListener(IPAddress.Loopback, 0);
         server.Start();
         var endPoint = (IPEndPoint)server.LocalEndpoint;
         var keys = Enumerable.InfiniteSequence(0, 1);
         var time = new FakeTimeProvider();
-        var load = new LoadGenerator(RedisProtocol.CreateRead()) { Time = time };
+        var rampUp = TimeSpan.FromSeconds(rampUpSeconds);
+        var load = new LoadGenerator(RedisProtocol.CreateRead()) { Time = time, RampUp = rampUp };
         var run = Task.Run(
             () => load.Run(endPoint, connectionCount: 1, keys, TimeSpan.FromSeconds(10), CancellationToken.None));
 

@@ -22,4 +22,7 @@ internal sealed record BenchTarget(string Name, LocalCluster Cluster, IPEndPoint
 
     /// <summary>The endpoints over which reads are spread; null to send them to <see cref="Server"/>.</summary>
     public IReadOnlyList<IPEndPoint>? Readers { get; init; }
+
+    /// <summary>How long the load runs before it is measured.</summary>
+    public TimeSpan RampUp { get; init; }
 }

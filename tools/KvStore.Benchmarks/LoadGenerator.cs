@@ -22,6 +22,12 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
     /// </summary>
     public IReadOnlyList<IPEndPoint>? Readers { get; init; }
 
+    /// <summary>How long requests are sent before the duration begins. Only their errors are recorded.</summary>
+    public TimeSpan RampUp { get; init; }
+
+    /// <summary>Called at the end of <see cref="RampUp"/>, unless that is zero.</summary>
+    public Action? OnRampedUp { get; init; }
+
     /// <summary>The clock of the duration and the latencies.</summary>
     public TimeProvider Time { get; init; } = TimeProvider.System;
 
@@ -52,6 +58,7 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
         List<Connection> connections = [];
         long start;
         var countInTime = 0;
+        var isRampingUp = RampUp > TimeSpan.Zero;
         try
         {
             var opened = Enumerable.Range(0, connectionCount)
@@ -97,8 +104,16 @@ internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
         // Returns the connection on which the response will arrive, or null if the client has finished.
         Connection? SendRequest(Connection connection)
         {
+            if (isRampingUp && Time.GetElapsedTime(start) >= RampUp)
+            {
+                isRampingUp = false;
+                LatenciesMs.Clear();
+                OnRampedUp?.Invoke();
+                start = Time.GetTimestamp();
+            }
+
             // Every connection sends at least one request, however short the duration is.
-            var isFinished = connection.SendTimestamp != 0 && Time.GetElapsedTime(start) >= duration;
+            var isFinished = !isRampingUp && connection.SendTimestamp != 0 && Time.GetElapsedTime(start) >= duration;
             isFinished |= StopsOnError && Errors > 0;
             if (isFinished || cancellationToken.IsCancellationRequested || !remainingKeys.MoveNext())
             {

@@ -42,9 +42,19 @@ internal sealed record Measurement(long Requests, double Throughput, double Medi
         CancellationToken cancellationToken,
         bool stopsOnError = false)
     {
-        var load = new LoadGenerator(target.CreateProtocol) { StopsOnError = stopsOnError, Readers = target.Readers };
         var usageBefore = ResourceUsage.Read(target.Cluster);
         var cpuBefore = Environment.CpuUsage.TotalTime;
+        var load = new LoadGenerator(target.CreateProtocol)
+        {
+            StopsOnError = stopsOnError,
+            Readers = target.Readers,
+            RampUp = target.RampUp,
+            OnRampedUp = () =>
+            {
+                usageBefore = ResourceUsage.Read(target.Cluster);
+                cpuBefore = Environment.CpuUsage.TotalTime;
+            },
+        };
         try
         {
             load.Run(target.Server, connections, keys, duration, cancellationToken);

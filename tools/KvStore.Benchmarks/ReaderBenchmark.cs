@@ -18,6 +18,12 @@ internal sealed class ReaderBenchmark(IAnsiConsole console, BenchSettings settin
     // A client stays on one node, whose threads and caches are then warm.
     private const int LoneReadsPerTurn = 50;
 
+    // New connections would take part of a round's small CPU budget, above all those that writers open to the leader.
+    private const double MaxRampUpSeconds = 2;
+
+    // A leader that still compiles its code under the limit would make the reader endpoint look better.
+    private const int MinWarmUpRounds = 3;
+
     private static readonly TimeSpan LoneSlice = TimeSpan.FromMilliseconds(200);
 
     /// <summary>The workloads of <see cref="WorkloadCatalog"/> that run under the CPU limit.</summary>
@@ -182,11 +188,13 @@ internal sealed class ReaderBenchmark(IAnsiConsole console, BenchSettings settin
 
         var protocol = RedisProtocol.CreateFactory(
             (request, _) => workload.WriteRequest(request), wait: null, seed: round);
-        var target = new BenchTarget(route.Name, route.Cluster, protocol) { Readers = route.Readers };
+        var rampUp = TimeSpan.FromSeconds(round == 0 ? 0 : Math.Min(settings.Seconds, MaxRampUpSeconds));
+        var target = new BenchTarget(route.Name, route.Cluster, protocol) { Readers = route.Readers, RampUp = rampUp };
         var connections = settings.Connections[0] * route.Readers.Length;
 
         // The followers share the machine while they warm up.
-        var duration = TimeSpan.FromSeconds(settings.Seconds * (round == 0 ? route.Readers.Length : 1));
+        var warmUpRounds = Math.Max(MinWarmUpRounds, route.Readers.Length);
+        var duration = TimeSpan.FromSeconds(settings.Seconds * (round == 0 ? warmUpRounds : 1));
         var probe = route.CreateProbe();
         var loading = Task.Factory.StartNew(
             RunLoad, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
@@ -209,7 +217,7 @@ internal sealed class ReaderBenchmark(IAnsiConsole console, BenchSettings settin
         {
             if (workload.HasWrites)
             {
-                probe.Run(duration, readsPerTurn: 1, isAfterWrite: true, cancellationToken);
+                probe.Run(rampUp + duration, readsPerTurn: 1, isAfterWrite: true, cancellationToken);
             }
         }
     }
@@ -221,6 +229,8 @@ internal sealed class ReaderBenchmark(IAnsiConsole console, BenchSettings settin
             + $"rounds: {settings.Rounds} of {settings.Seconds} s");
         var rates = GetMedians(round => round.Load.Throughput);
         AddRow(table, "per second", rates.Select(rate => $"{rate:N0}"));
+        AddRow(table, "slowest round", results.Select(rounds => $"{rounds.Min(round => round.Load.Throughput):N0}"));
+        AddRow(table, "fastest round", results.Select(rounds => $"{rounds.Max(round => round.Load.Throughput):N0}"));
         AddRow(table, "ratio", rates.Select(rate => $"{rate / rates[0]:0.00}"));
         if (rates is [_, _, var redisRate, _])
         {
@@ -230,6 +240,9 @@ internal sealed class ReaderBenchmark(IAnsiConsole console, BenchSettings settin
         AddMedians("CPU per request, proxy (µs)", round => round.Load.Usage.ProxyCpuUs ?? 0);
         AddMedians("CPU per request, leader (µs)", round => round.Load.Usage.LeaderCpuUs);
         AddMedians("CPU per request, all followers (µs)", round => round.Load.Usage.FollowersCpuUs);
+        AddCoreShares("proxy", usage => usage.ProxyCpuUs ?? 0);
+        AddCoreShares("leader", usage => usage.LeaderCpuUs);
+        AddCoreShares("average follower", usage => usage.FollowersCpuUs / settings.Followers);
         AddMedians("machine busy (%)", round => round.MachinePercent);
         if (workload.HasWrites)
         {
@@ -244,6 +257,10 @@ internal sealed class ReaderBenchmark(IAnsiConsole console, BenchSettings settin
 
         void AddMedians(string label, Func<Round, double> get) =>
             AddRow(table, label, GetMedians(get).Select(median => $"{median:0.0}"));
+
+        void AddCoreShares(string process, Func<ResourceUsage, double> getCpuUs) => AddMedians(
+            $"{process} (% of a core)",
+            round => 100 * getCpuUs(round.Load.Usage) * round.Load.Throughput / TimeSpan.MicrosecondsPerSecond);
     }
 
     /// <summary>One way to read from a store, and a column of the results.</summary>

@@ -189,9 +189,10 @@ public sealed class ReaderEndpointTests(ReaderScenario shared) : IClassFixture<R
 
         await client.ExecutePipelineAsync($"TRACEPARENT 00-{traceId}-{ActivitySpanId.CreateRandom()}-01", "GET k");
 
-        Assert.Equal(
-            ["read index", "catch up", "GET"],
-            spans.Where(span => span.TraceId == traceId).Select(span => span.DisplayName));
+        await Eventually.IsTrueAsync("the read's span to end", () => Task.FromResult(GetNames().Contains("GET")));
+        Assert.Equal(["read index", "catch up", "GET"], GetNames());
+
+        List<string> GetNames() => [.. spans.Where(span => span.TraceId == traceId).Select(span => span.DisplayName)];
     }
 
     [Fact]

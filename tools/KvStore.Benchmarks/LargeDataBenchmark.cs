@@ -18,10 +18,10 @@ internal sealed class LargeDataBenchmark(IAnsiConsole console, BenchSettings set
     /// <exception cref="AnalysisException">A request failed, or a node has exited.</exception>
     public async Task RunAsync(CancellationToken cancellationToken)
     {
-        List<Build> builds = [new("KvStore", AppContext.BaseDirectory)];
+        List<NodeBuild> builds = [new("KvStore", AppContext.BaseDirectory)];
         if (settings.Baseline is not null)
         {
-            builds.Add(new Build("Baseline", Path.GetFullPath(settings.Baseline)));
+            builds.Add(new NodeBuild("Baseline", Path.GetFullPath(settings.Baseline)));
         }
 
         foreach (var data in settings.GetDataSets().Where(data => settings.IsSelected(data.Id)))
@@ -41,7 +41,7 @@ internal sealed class LargeDataBenchmark(IAnsiConsole console, BenchSettings set
     }
 
     private async Task<LargeDataResult> MeasureAsync(
-        Build build, LargeDataSet data, CancellationToken cancellationToken)
+        NodeBuild build, LargeDataSet data, CancellationToken cancellationToken)
     {
         var cacheMb = settings.CacheSizeMb ?? DefaultCacheMb;
         using var cluster = new KvStoreCluster(maxDelayMs: 0, settings.Followers, build.Name)
@@ -66,7 +66,7 @@ internal sealed class LargeDataBenchmark(IAnsiConsole console, BenchSettings set
         }
     }
 
-    private void WriteTable(LargeDataSet data, List<Build> builds, List<List<LargeDataResult>> results)
+    private void WriteTable(LargeDataSet data, List<NodeBuild> builds, List<List<LargeDataResult>> results)
     {
         var table = new Table()
             .Border(TableBorder.Rounded)
@@ -89,5 +89,5 @@ internal sealed class LargeDataBenchmark(IAnsiConsole console, BenchSettings set
         console.Write(table);
     }
 
-    private sealed record Build(string Name, string Directory);
+    private sealed record NodeBuild(string Name, string Directory);
 }

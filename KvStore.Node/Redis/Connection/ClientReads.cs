@@ -193,7 +193,7 @@ internal sealed class ClientReads(RedisConnection connection)
             : ContinueUnderIndexAsync(handler, request, mode);
 
     // The pipeline goes on before the result is confirmed. Otherwise each of its reads would find a newer write, and
-    // wait for the follower's lag anew.
+    // wait for the follower's lag again.
     private async ValueTask ContinueUnderIndexAsync(DataHandler handler, Arguments request, ExecutionMode mode)
     {
         await connection.Output.SendAsync();

@@ -4,7 +4,7 @@ using static KvStore.Raft.LeaderChangeReason;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// Who should lead (Rule 13), as pure functions: a leader yields to a node that has been clearly fitter for a while.
+/// Rule 13 as pure functions: a leader yields to a node that has been clearly fitter for a while.
 /// Nodes are compared with each other, so a fault that all of them share changes nothing.
 /// </summary>
 internal static class LeadershipRule

@@ -348,7 +348,11 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             && message is AppendEntries or KvStore.Raft.Probe or InstallSnapshot { RequesterPosition: null }
             && message.Term >= receiver.Replica?.Raft.Term;
         var isLinkUp = IsLinkUp(sender.Name, receiver.Name) && IsLinkUp(receiver.Name, sender.Name);
-        return isFromFormerLeader || !sender.IsRunning || sender.IsPaused || !isLinkUp;
+
+        // Before format 8, a node that waits for a slow disk is as silent as a paused one.
+        var isSilentInSync = sender.SyncTime is not null && sender.BusyUntil > world.Time.Now
+            && Math.Min(sender.Format, receiver.Format) < FormatVersions.FitnessReports;
+        return isFromFormerLeader || !sender.IsRunning || sender.IsPaused || isSilentInSync || !isLinkUp;
     }
 
     // Each snapshot that is installed changes the last index.

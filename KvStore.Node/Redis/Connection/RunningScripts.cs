@@ -48,12 +48,14 @@ internal sealed class RunningScripts
     }
 
     /// <summary>Kills all running scripts, or all running functions.</summary>
+    /// <param name="onlyReaders">Whether to kill only those of the reader endpoint's clients.</param>
     /// <returns>False if there is none.</returns>
-    public bool Kill(bool isFunction)
+    public bool Kill(bool isFunction, bool onlyReaders = false)
     {
         lock (_lock)
         {
-            var victims = _running.FindAll(script => script.IsFunction == isFunction);
+            var victims = _running.FindAll(
+                script => script.IsFunction == isFunction && (script.IsReader || !onlyReaders));
             victims.ForEach(script => script.IsKilled = true);
             return victims.Count > 0;
         }
@@ -67,6 +69,8 @@ internal sealed class RunningScripts
         private long _borrowedBytes;
 
         public bool IsFunction => isFunction;
+
+        public bool IsReader => txn.Caller is RedisConnection { IsReader: true };
 
         // Runs on the script's thread.
         public void Check()

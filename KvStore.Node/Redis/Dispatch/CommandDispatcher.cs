@@ -38,6 +38,9 @@ internal static class CommandDispatcher
     public static ValueTask ExecuteAsync(Command command, RedisConnection connection, Arguments request) =>
         command switch
         {
+            IExecutableCommand when connection.Relay is { Reader: not null, IsRestoring: false }
+                && BroadcastExecution.AppliesTo(command, request) =>
+                BroadcastExecution.ExecuteAsync(command, connection, request),
             IExecutableCommand executable => executable.ExecuteAsync(connection, request),
             BlockingCommand blocking when blocking.ParseWait(request) is { } wait =>
                 BlockingExecution.ExecuteAsync(blocking, connection, request.Copy(), wait),

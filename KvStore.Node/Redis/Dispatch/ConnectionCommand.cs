@@ -36,6 +36,9 @@ internal sealed class ConnectionCommand : Command, IExecutableCommand
     /// <summary>The handler of a container for requests that match no implemented subcommand.</summary>
     public ConnectionHandler? Fallback { get; init; }
 
+    /// <summary>Executes a request, and leaves it to the caller to send the reply.</summary>
+    public Reply Execute(RedisConnection connection, Arguments request) => _handler(connection, request);
+
     public ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
     {
         connection.Replies.Add(_handler(connection, request));

@@ -29,6 +29,15 @@ internal sealed class ReaderBalancer(TimeProvider time)
         }
     }
 
+    /// <summary>Returns the nodes that can have readers, also those of other proxies.</summary>
+    public List<Upstream> GetNodes()
+    {
+        lock (_gate)
+        {
+            return _backends.ConvertAll(backend => backend.Node);
+        }
+    }
+
     /// <summary>Returns the number of clients that are assigned to each node.</summary>
     public List<(string NodeId, int Count)> CountClients()
     {

@@ -366,6 +366,15 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 UpdateSubscriberGate(connection.Node);
             }
 
+            if (_state.TakeBroadcasts() is { } broadcasts)
+            {
+                foreach (var (payload, laterData) in broadcasts)
+                {
+                    await new Broadcaster(client, endpoint, RelayBroadcast.Parse(payload)).RunAsync(connection.Node);
+                    _output.Write(laterData.WrittenSpan);
+                }
+            }
+
             var sending = _output.FlushAsync();
             var result = sending.IsCompletedSuccessfully
                 ? sending.Result

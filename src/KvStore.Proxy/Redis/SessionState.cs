@@ -42,6 +42,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
     private long _inDoubtPosition; // The requests up to here were unanswered when a leader left them in doubt.
     private long _publishedPosition;
     private long _movedPosition; // A partial reply belongs to the requests up to here.
+    private List<(byte[] Payload, ArrayBufferWriter<byte> LaterData)>? _broadcasts;
 
     public RequestLog Requests { get; } = new(account);
 
@@ -129,7 +130,8 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
             if (_remainingDataBytes > 0)
             {
                 var data = reader.UnreadSpan[..Math.Min(_remainingDataBytes, reader.UnreadSpan.Length)];
-                clientOutput.Write(_partialReply is null ? data : _partialReply.Take(data));
+                var output = _broadcasts is null ? clientOutput : _broadcasts[^1].LaterData;
+                output.Write(_partialReply is null ? data : _partialReply.Take(data));
                 reader.Advance(data.Length);
                 _remainingDataBytes -= data.Length;
                 finalFrame = _partialReply is { HasDiverged: true } ? RelayFrame.Closed : null;
@@ -143,6 +145,17 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
         _charge.Set(_settings.Length + _streamIds.Length + _subscriptionBytes);
         input = reader.UnreadSequence;
         return finalFrame;
+    }
+
+    /// <summary>
+    /// Takes the <see cref="RelayFrame.Broadcast"/> frames that <see cref="ReadFrames"/> has consumed, each with the
+    /// data that must follow its reply. Returns null if there are none.
+    /// </summary>
+    public List<(byte[] Payload, ArrayBufferWriter<byte> LaterData)>? TakeBroadcasts()
+    {
+        var broadcasts = _broadcasts;
+        _broadcasts = null;
+        return broadcasts;
     }
 
     /// <summary>Writes the handshake, and the requests that restore the session.</summary>
@@ -186,7 +199,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
         while (reader.TryRead(out var kind) && reader.TryReadLittleEndian(out int length) && length <= reader.Remaining)
         {
             if (length < 0 || (RelayFrame)kind is not (RelayFrame.Data or RelayFrame.Settings or RelayFrame.Blocked
-                or RelayFrame.Subscribed or RelayFrame.Unsubscribed or RelayFrame.StreamIds
+                or RelayFrame.Subscribed or RelayFrame.Unsubscribed or RelayFrame.StreamIds or RelayFrame.Broadcast
                 or RelayFrame.Authenticated or RelayFrame.AuthenticatedOperator))
             {
                 return false;
@@ -221,7 +234,7 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
         if (kind != RelayFrame.Checkpoint)
         {
             _hasUncommittedState |= kind is not RelayFrame.Data;
-            return !(kind == RelayFrame.Blocked && _partialReply!.IsRepeating);
+            return !(kind is RelayFrame.Blocked or RelayFrame.Broadcast && _partialReply!.IsRepeating);
         }
 
         _hasUncommittedState = false;
@@ -310,6 +323,15 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
                 break;
             case RelayFrame.StreamIds:
                 _streamIds = ReadPayload(ref reader, length);
+                break;
+            case RelayFrame.Broadcast:
+                var broadcast = ReadPayload(ref reader, length);
+                if (_partialReply is not { IsRepeating: true })
+                {
+                    _broadcasts ??= [];
+                    _broadcasts.Add((broadcast, new ArrayBufferWriter<byte>()));
+                }
+
                 break;
             case RelayFrame.Subscribed:
                 var isAdded = _subscriptions.Add(ReadPayload(ref reader, length));

@@ -45,6 +45,9 @@ public enum RelayFrame : byte
     /// </summary>
     StreamIds = (byte)'I',
 
+    /// <summary>A <see cref="RelayBroadcast"/>, in place of a reply to a client of the reader endpoint.</summary>
+    Broadcast = (byte)'E',
+
     /// <summary>Final: the node does not lead, and has executed no request after the last checkpoint.</summary>
     Detached = (byte)'X',
 

@@ -48,18 +48,28 @@ internal sealed class ScriptCommand : DataCommand, IExecutableCommand
     public override bool RunsOnFollower(Arguments request) =>
         FindSubcommand(request) is null or { IsReadOnly: true } or { RunsOnFollower: true };
 
-    public ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
+    /// <summary>Returns whether a request is <c>SCRIPT KILL</c> or <c>FUNCTION KILL</c>.</summary>
+    public bool IsKill(Arguments request) => request.Count == 2 && FindSubcommand(request) is { Name: "kill" };
+
+    /// <summary>Executes a request for which <see cref="IsKill"/> holds.</summary>
+    public Reply Kill(RedisConnection connection, Arguments request)
     {
         connection.Calls.FeedMonitors(request);
+        return connection.Server.RunningScripts.Kill(isFunction: Name == "function", onlyReaders: connection.IsReader)
+            ? Reply.Ok
+            : ScriptCommands.NotBusy;
+    }
 
+    public ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
+    {
         // This must not queue behind the script that it is meant to end.
-        if (FindSubcommand(request) is { Name: "kill" } && request.Count == 2)
+        if (IsKill(request))
         {
-            var isKilled = connection.Server.RunningScripts.Kill(isFunction: Name == "function");
-            connection.Replies.Add(isKilled ? Reply.Ok : ScriptCommands.NotBusy);
+            connection.Replies.Add(Kill(connection, request));
             return ValueTask.CompletedTask;
         }
 
+        connection.Calls.FeedMonitors(request);
         if (connection.FindRemoteLeader() is not null || connection is { IsReader: false, Tracking.TracksReads: true })
         {
             // The script consults the connection's state while it runs, so later commands must not change that.

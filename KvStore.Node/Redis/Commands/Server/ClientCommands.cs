@@ -1,6 +1,7 @@
 using KvStore.Commands;
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Transport;
 using static KvStore.Commands.CommandFlags;
 
 namespace KvStore.Node.Redis;
@@ -135,7 +136,7 @@ internal static class ClientCommands
         var id = request.GetInteger(2);
         var isError = request.Count == 4
             && request.GetChoice(3, "ERROR"u8, "TIMEOUT"u8, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
-        var target = connection.Server.LiveConnections.FirstOrDefault(client => client.Id == id);
+        var target = GetVisibleClients(connection).FirstOrDefault(client => client.Id == id);
         var reply = isError ? Reply.Error("UNBLOCKED client unblocked via CLIENT UNBLOCK") : Reply.NullArray;
         return (target?.BlockedCommand?.Unblock(reply) ?? target?.WaitUnblocking?.TrySetResult(reply)) == true ? 1 : 0;
     }
@@ -169,7 +170,7 @@ internal static class ClientCommands
                 .Skip(2)
                 .Select(id => Arguments.ParseInteger(id.Span, "ERR Invalid client ID"))
                 .ToHashSet();
-            clients = connection.Server.LiveConnections.Where(client => ids.Contains(client.Id));
+            clients = GetVisibleClients(connection).Where(client => ids.Contains(client.Id));
         }
         else
         {
@@ -186,7 +187,7 @@ internal static class ClientCommands
         {
             var address = request.GetString(2);
             var killedCount = KillAll(
-                connection.Server.LiveConnections.Where(client => client.RemoteAddress == address));
+                GetVisibleClients(connection).Where(client => client.RemoteAddress == address));
             return killedCount > 0 ? Reply.Ok : Reply.Error("ERR No such client");
         }
 
@@ -200,6 +201,11 @@ internal static class ClientCommands
         targets.ForEach(client => client.Kill());
         return targets.Count;
     }
+
+    // The reader endpoint is a server of its own. Killing its clients must spare the leader's writers.
+    private static IEnumerable<RedisConnection> GetVisibleClients(RedisConnection connection) =>
+        connection.Server.LiveConnections.Where(
+            client => !connection.IsReader || client is { IsReader: true, Id: not RelayBroadcast.ClientId });
 
     // Returns the clients that match every given filter.
     private static IEnumerable<RedisConnection> FilterClients(
@@ -229,7 +235,7 @@ internal static class ClientCommands
             _ => throw new CommandException(),
         };
 
-        return server.LiveConnections.Where(client =>
+        return GetVisibleClients(connection).Where(client =>
             (id is null || client.Id == id)
             && (type is null || type.Equals(GetClientType(client), StringComparison.OrdinalIgnoreCase))
             && (userName is null || client.Session.User?.Name == userName)

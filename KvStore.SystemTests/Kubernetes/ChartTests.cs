@@ -261,6 +261,8 @@ public sealed class ChartTests
             var options = ShardOptions.Read(new(variables.GetValueOrDefault))!;
             Assert.Equal($"shard{index + 1}", options.Name);
             Assert.Equal($"{options.Shards[index].Host}:6391", variables["READER_ADDRESS"]);
+            var readerService = chart.Get<V1Service>(options.Shards[index].Host.Split('.')[0]);
+            Assert.Equal("ClientIP", readerService.Spec.SessionAffinity);
             Assert.All(options.Shards, shard => Assert.Contains(shard.Host.Split('.')[0], services));
             Assert.Contains($"/backups/{options.Name}", pod.InitContainers[0].Args);
         }

@@ -209,4 +209,15 @@ public sealed class ReaderEndpointTests(ReaderScenario shared) : IClassFixture<R
         await cluster.PostAdminAsync("/admin/replication/follower1/resume");
         Assert.Equal("$3 new", await client.ExecuteAsync("GET k"));
     }
+
+    [Fact]
+    public async Task A_redirect_to_a_client_of_another_proxy_is_refused_with_the_remedy()
+    {
+        await using var other = await shared.Cluster.StartProxyAsync();
+        using var target = await RedisClient.ConnectAsync(other.ReaderPort);
+        using var client = await shared.ConnectAsync();
+        var id = (await target.ExecuteAsync("CLIENT ID"))[1..];
+
+        Assert.Matches("^-ERR .* session affinity", await client.ExecuteAsync($"CLIENT TRACKING ON REDIRECT {id}"));
+    }
 }

@@ -28,7 +28,8 @@ internal static class TrackingCommands
 
             CommandException.ThrowIf(
                 !reader.IsRedirectKnown && !relay.IsRestoring,
-                "ERR The client ID you want redirect to does not exist on the reader endpoint of this proxy");
+                "ERR The client ID you want redirect to does not exist on the reader endpoint of this proxy. "
+                + "Open both connections there; a load balancer needs session affinity for that.");
         }
 
         var redirect = redirectId is null ? null : FindLatestConnection(connection, redirectId.Value);

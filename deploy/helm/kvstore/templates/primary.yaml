@@ -89,6 +89,10 @@ spec:
   {{- fail "With shards, primary.service.type must be ClusterIP, because clients are redirected to the Services' names." }}
   {{- end }}
   type: {{ $primary.service.type }}
+  {{- if .Shard }}
+  # Cluster clients read through this Service, and CLIENT TRACKING REDIRECT needs two connections on the same proxy.
+  sessionAffinity: ClientIP
+  {{- end }}
   internalTrafficPolicy: {{ ternary "Local" "Cluster" $primary.onEveryMachine }}
   selector: {{- include "kvstore.selector" (list . "primary") | nindent 4 }}
   ports:

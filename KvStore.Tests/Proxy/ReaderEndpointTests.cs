@@ -220,4 +220,17 @@ public sealed class ReaderEndpointTests(ReaderScenario shared) : IClassFixture<R
 
         Assert.Matches("^-ERR .* session affinity", await client.ExecuteAsync($"CLIENT TRACKING ON REDIRECT {id}"));
     }
+
+    [Fact]
+    public async Task A_script_is_shared_while_a_later_request_of_its_pipeline_still_waits()
+    {
+        await using var test = await ReaderScenario.StartAsync();
+        using var client = await test.ConnectAsync();
+
+        await client.SendPipelineAsync("SCRIPT LOAD \"return 3\"", "XREAD BLOCK 0 STREAMS events $");
+        var sha1 = (await client.ReadReplyAsync())![4..];
+
+        await Eventually.IsTrueAsync(
+            "the leader to have the script", async () => await test.Proxy.ExecuteAsync($"EVALSHA {sha1} 0") == ":3");
+    }
 }

@@ -9,6 +9,8 @@ namespace KvStore.Node.Redis;
 internal sealed class UnsharedScripts(RedisConnection connection)
 {
     private readonly Dictionary<string, SharedScript> _scripts = [];
+    private readonly HashSet<string> _unsent = [];
+    private readonly Queue<(List<SharedScript> Scripts, Task<ReadIndex?> Logging)> _sent = new();
     private long _bytes;
 
     public bool IsEmpty => _scripts.Count == 0;
@@ -19,24 +21,44 @@ internal sealed class UnsharedScripts(RedisConnection connection)
         var bytes = Math.Max(source.Length, LocalScriptCache.MinChargedBytes);
         if (_scripts.TryGetValue(sha1, out var known))
         {
-            _scripts[sha1] = known with { IsEvictable = known.IsEvictable && isEvictable };
+            if (known.IsEvictable && !isEvictable)
+            {
+                _scripts[sha1] = known with { IsEvictable = false };
+                _unsent.Add(sha1);
+            }
         }
         else if (_bytes + bytes <= ReadIndexClient.MaxScriptBytes)
         {
             _bytes += bytes;
             _scripts[sha1] = new SharedScript(sha1, source.ToArray(), isEvictable);
+            _unsent.Add(sha1);
         }
     }
 
-    /// <summary>Sends the scripts to the leader. If it cannot log them, they stay in this node's own cache.</summary>
-    public async Task ShareAsync()
+    /// <summary>Sends the new scripts to the leader. Call it after each request.</summary>
+    /// <remarks>Without a quorum they then time out together with the client's next read, and not after it.</remarks>
+    public void Send()
     {
-        List<SharedScript> scripts = [.. _scripts.Values];
-        _scripts.Clear();
-        _bytes = 0;
-        if (await connection.ReadIndex.RequestAsync(ReadIndexKind.Scripts, scripts) is not null)
+        if (_unsent.Count > 0)
         {
-            scripts.ForEach(script => connection.Server.LocalScripts.Remove(script.Sha1));
+            List<SharedScript> scripts = [.. _unsent.Select(sha1 => _scripts[sha1])];
+            _unsent.Clear();
+            _sent.Enqueue((scripts, connection.ReadIndex.RequestAsync(ReadIndexKind.Scripts, scripts)));
+        }
+    }
+
+    /// <summary>Waits for the scripts that were sent. Any that is not logged stays in this node's own cache.</summary>
+    public async Task WaitAsync()
+    {
+        _scripts.Clear();
+        _unsent.Clear(); // Their request was handed back, and adds them again on the next node.
+        _bytes = 0;
+        while (_sent.TryDequeue(out var sent))
+        {
+            if (await sent.Logging is not null)
+            {
+                sent.Scripts.ForEach(script => connection.Server.LocalScripts.Remove(script.Sha1));
+            }
         }
     }
 }

@@ -82,7 +82,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
         if (_relay is { } relay)
         {
-            await ShareScriptsAsync();
+            await WaitForScriptsAsync();
             await relay.EndAsync(disconnectsClient: isSessionOver || connection.IsKilled);
         }
     }
@@ -184,7 +184,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 }
             }
 
-            await ShareScriptsAsync();
+            await WaitForScriptsAsync();
             CloseIfInputIsInvalid(batchBytes);
             await EndBatchAsync(batchBytes, unread);
         }
@@ -195,8 +195,8 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         return _isInputComplete || connection.IsClosing;
     }
 
-    private Task ShareScriptsAsync() =>
-        connection.UnsharedScripts is { IsEmpty: false } scripts ? scripts.ShareAsync() : Task.CompletedTask;
+    private Task WaitForScriptsAsync() =>
+        connection.UnsharedScripts is { IsEmpty: false } scripts ? scripts.WaitAsync() : Task.CompletedTask;
 
     private void PrepareToWait()
     {
@@ -537,6 +537,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     {
         _calls.RecordCall(request);
         _replies.EndCommand();
+        connection.UnsharedScripts?.Send();
 
         // The CLIENT CACHING flag applies to one command or transaction. The command is looked up again because
         // there is no current call for a rejected command, and a rejected CLIENT also keeps the flag.

@@ -32,6 +32,24 @@ public sealed class AttemptHistoryTests
         Assert.Equal(isSentAgain, canContinue);
     }
 
+    [Fact]
+    public void The_wait_of_a_reader_on_its_first_node_counts_once_toward_its_timeout()
+    {
+        var time = new StoppedTime();
+
+        _history.OnLeft(CreateLeader(0), isRefused: true, time, heldFor: TimeSpan.FromSeconds(5));
+        _history.OnLeft(CreateLeader(0), isRefused: true, time, heldFor: TimeSpan.FromSeconds(3));
+        Assert.Equal(TimeSpan.FromSeconds(5), _history.GetRefusedFor(time));
+
+        _history.OnProgress();
+        Assert.Equal(TimeSpan.Zero, _history.GetRefusedFor(time));
+    }
+
     private static Upstream CreateLeader(long term) =>
         new(new NodeClaim("node", term, new Uri("http://node"), null, false, TimeSpan.Zero), CancellationToken.None);
+
+    private sealed class StoppedTime : TimeProvider
+    {
+        public override long GetTimestamp() => 0;
+    }
 }

@@ -24,14 +24,14 @@ internal sealed class AttemptHistory
     private (string NodeId, long Term)? _lastLost;
     private int _lostLeaderCount;
     private int _lostConnectionCount;
-    private (long Term, long Timestamp)? _firstRefusal;
+    private (long Term, long Timestamp, TimeSpan HeldFor)? _firstRefusal;
 
     /// <summary>Whether an unanswered request may have taken effect.</summary>
     public bool IsInDoubt => _inDoubtTerm > 0;
 
     /// <summary>For how long one leader has been handing the same request back; zero if none has.</summary>
     public TimeSpan GetRefusedFor(TimeProvider time) =>
-        _firstRefusal is { } first ? time.GetElapsedTime(first.Timestamp) : default;
+        _firstRefusal is { } first ? first.HeldFor + time.GetElapsedTime(first.Timestamp) : default;
 
     /// <summary>Starts an attempt.</summary>
     /// <param name="afterIndex">See <see cref="RelayAttempt.AfterIndex"/>.</param>
@@ -43,11 +43,12 @@ internal sealed class AttemptHistory
 
     /// <summary>Notes that a session has left a leader.</summary>
     /// <param name="isRefused">Whether that leader has handed a request back without executing it.</param>
-    public void OnLeft(Upstream leader, bool isRefused, TimeProvider time)
+    /// <param name="heldFor">How much of the time before that counts for <see cref="GetRefusedFor"/>.</param>
+    public void OnLeft(Upstream leader, bool isRefused, TimeProvider time, TimeSpan heldFor)
     {
         if (!isRefused || _firstRefusal?.Term != leader.Term)
         {
-            _firstRefusal = isRefused ? (leader.Term, time.GetTimestamp()) : null;
+            _firstRefusal = isRefused ? (leader.Term, time.GetTimestamp(), heldFor) : null;
         }
     }
 

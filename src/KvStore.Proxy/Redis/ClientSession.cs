@@ -170,7 +170,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         }
 
         var isRefused = finalFrame is RelayFrame.Detached && _state.Requests.AwaitsReply;
-        _state.Attempts.OnLeft(node, isRefused, endpoint.Time);
+        _state.Attempts.OnLeft(node, isRefused, endpoint.Time, isReader ? GetHeldTime() : TimeSpan.Zero);
 
         // Without a final frame, the node may have executed any of the unanswered requests.
         var isInDoubt = finalFrame is not RelayFrame.Detached
@@ -186,6 +186,14 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
 
         _state.OnMoved();
         return true;
+    }
+
+    // A reader waits for a leader on its node first, and that counts toward the timeout. Half of the timeout always
+    // remains for another node, because the time may also have gone into a long script.
+    private TimeSpan GetHeldTime()
+    {
+        var waitedMs = (Environment.TickCount64 - _state.WaitingSinceMs) ?? 0;
+        return TimeSpan.FromMilliseconds(Math.Min(waitedMs, endpoint.Options.LeaderTimeout.TotalMilliseconds / 2));
     }
 
     private void UpdateSubscriberGate(Upstream? node)

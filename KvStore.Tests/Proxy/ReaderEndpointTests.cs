@@ -233,4 +233,14 @@ public sealed class ReaderEndpointTests(ReaderScenario shared) : IClassFixture<R
         await Eventually.IsTrueAsync(
             "the leader to have the script", async () => await test.Proxy.ExecuteAsync($"EVALSHA {sha1} 0") == ":3");
     }
+
+    [Theory]
+    [InlineData("REPLICAS")]
+    [InlineData("SENTINELS")]
+    public async Task A_sentinel_reports_the_silence_after_which_a_follower_is_down(string subcommand)
+    {
+        var reply = await shared.Cluster.Leader.ExecuteAsync($"SENTINEL {subcommand} mymaster");
+
+        Assert.Contains("down-after-milliseconds $4 3000", reply);
+    }
 }

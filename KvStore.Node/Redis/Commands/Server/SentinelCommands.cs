@@ -1,4 +1,5 @@
 using KvStore.Commands;
+using KvStore.Node.Peers;
 using KvStore.Node.Replication;
 using KvStore.Resp;
 using static KvStore.Commands.CommandFlags;
@@ -106,7 +107,7 @@ internal static class SentinelCommands
         "last-ping-sent", "0",
         "last-ok-ping-reply", node.SinceContactMs,
         "last-ping-reply", node.SinceContactMs,
-        "down-after-milliseconds", "1000",
+        "down-after-milliseconds", flags == "master" ? "1000" : $"{ConnectionSlot.SilenceTimeout.TotalMilliseconds:0}",
     ];
 
     private static Reply[] GetRoleFields(string role) =>

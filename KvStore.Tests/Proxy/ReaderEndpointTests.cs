@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using System.Net.Security;
 using KvStore.Node.Execution;
 using Microsoft.Extensions.DependencyInjection;
 
@@ -242,5 +243,25 @@ public sealed class ReaderEndpointTests(ReaderScenario shared) : IClassFixture<R
         var reply = await shared.Cluster.Leader.ExecuteAsync($"SENTINEL {subcommand} mymaster");
 
         Assert.Contains("down-after-milliseconds $4 3000", reply);
+    }
+
+    [Fact]
+    [Trait(Needs.Trait, Needs.Certificates)]
+    public async Task The_endpoint_uses_TLS_if_the_primary_endpoint_does()
+    {
+        using var authority = new TestCertificateAuthority("trusted authority");
+        await using var cluster = await TestCluster.StartAsync(
+            new() { Size = 2, Scheme = "https", Settings = authority.IssueNodeSettings("127.0.0.1") });
+        await using var proxy = await cluster.StartProxyAsync();
+        var tls = new SslClientAuthenticationOptions
+        {
+            TargetHost = "127.0.0.1",
+            RemoteCertificateValidationCallback = static (_, certificate, _, _) => certificate is not null,
+        };
+        using var writer = await RedisClient.ConnectAsync(proxy.RedisPort, tls);
+        using var reader = await RedisClient.ConnectAsync(proxy.ReaderPort, tls);
+
+        Assert.Equal("+OK", await writer.ExecuteAsync("SET k v"));
+        Assert.Equal("$1 v", await reader.ExecuteAsync("GET k"));
     }
 }

@@ -1,3 +1,5 @@
+using KvStore.Node.Redis;
+using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
 
 namespace KvStore.Tests.Sharding;
@@ -103,6 +105,28 @@ public sealed class ShardReaderTests
             Assert.Equal(moved, await sourceReader.ExecuteAsync("GET a"));
             await source.WaitForAsync("CLUSTER SLOTS", $" :{target.ReaderPort} ");
         }
+    }
+
+    [Fact]
+    public async Task A_follower_gets_no_read_index_while_its_leader_knows_the_shard_to_be_superseded()
+    {
+        await using var shard = CreateShard("shard1");
+        shard.Nodes.Settings["FOLLOWER_READS"] = "linearizable";
+        await TestShard.StartAllAsync(shard);
+        var follower = shard.Nodes["follower1"];
+        var router = shard.Nodes.Leader.Services.GetRequiredService<RedisServer>().Shards!;
+        await WaitUntilServedAsync();
+
+        // Each of the leader's polls withdraws the dispute.
+        await Eventually.IsTrueAsync("the read to be refused", async () =>
+        {
+            router.Setup = router.Setup with { IsDisputed = true };
+            return (await follower.ExecuteAsync("GET b")).StartsWith("-TRYAGAIN No leader", StringComparison.Ordinal);
+        });
+        await WaitUntilServedAsync();
+
+        Task WaitUntilServedAsync() =>
+            Eventually.IsTrueAsync("the follower to serve", async () => await follower.ExecuteAsync("GET b") == "$-1");
     }
 
     private static TestShard CreateShard(string name)

@@ -264,4 +264,34 @@ public sealed class ReaderEndpointTests(ReaderScenario shared) : IClassFixture<R
         Assert.Equal("+OK", await writer.ExecuteAsync("SET k v"));
         Assert.Equal("$1 v", await reader.ExecuteAsync("GET k"));
     }
+
+    [Fact]
+    public async Task The_trace_of_an_HTTP_read_shows_its_wait_for_a_commit()
+    {
+        var traceId = ActivityTraceId.CreateRandom();
+        var spans = new ConcurrentQueue<Activity>();
+        using var listener = new ActivityListener
+        {
+            ShouldListenTo = source => source.Name is "KvStore.Node" or "Microsoft.AspNetCore",
+            Sample = (ref options) => options.Parent.TraceId == traceId
+                ? ActivitySamplingResult.AllDataAndRecorded
+                : ActivitySamplingResult.None,
+            ActivityStopped = spans.Enqueue,
+        };
+        ActivitySource.AddActivityListener(listener);
+        await using var test = await ReaderScenario.StartAsync();
+        await test.Cluster.SetLagAsync(500, 500);
+        var node = test.Cluster["follower1"];
+        var header = ("traceparent", $"00-{traceId}-{ActivitySpanId.CreateRandom()}-01");
+
+        await Eventually.IsTrueAsync("a read to find an uncommitted write", async () =>
+        {
+            var lastIndex = await test.Cluster.GetLastIndexAsync();
+            var writing = test.Proxy.ExecuteAsync("INCR n");
+            await node.WaitForStatusAsync("to log the write", status => status.GetInt64("last_index") > lastIndex);
+            await node.Client.RequestAsync(HttpMethod.Get, "/keys/n?latest=true", header: header);
+            await writing;
+            return spans.Any(span => span.TraceId == traceId && span.DisplayName == "commit wait");
+        });
+    }
 }

@@ -5,6 +5,7 @@ using KvStore.Node.Redis;
 using KvStore.Node.Replication;
 using KvStore.Node.Runtime;
 using KvStore.Node.Sharding;
+using KvStore.Node.Telemetry;
 using KvStore.Storage;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Mvc;
@@ -87,8 +88,15 @@ internal static class ReadEndpoints
         var memory = HttpMemory.Of(context);
         CollectionJson.RenderedKey read = default;
         var startedAt = clock.Elapsed;
-        var (outcome, ticket, _) = await reads.ReadAsync(Read, consistency, sessionPosition);
-        ticket.Index?.Trace(Activity.Current?.Context ?? default, startedAt, clock.Elapsed);
+        var finished = await reads.ReadAsync(Read, consistency, sessionPosition);
+        var parent = Activity.Current?.Context ?? default;
+        finished.Ticket.Index?.Trace(parent, startedAt, clock.Elapsed);
+        if (finished is { CommitWait: { } commitWait, Transaction: { } lastRun })
+        {
+            NodeTracing.Record("commit wait", parent, commitWait, finished.Ticket.GetDependency(lastRun).Index);
+        }
+
+        var outcome = finished.Outcome;
         while (outcome == ReadOutcome.Ready && read.Result is null)
         {
             // The margin lets a value grow a little while the request waits.

@@ -389,7 +389,9 @@ internal sealed class ReadExecutor(
         }
         else if (ticket.Index is { } index)
         {
-            index.Confirm(dependency, outcome => read.Finish(outcome, ticket, txn));
+            var ranAt = clock.Elapsed;
+            index.Confirm(dependency, outcome => read.OnFinished(
+                new FinishedRead(outcome, ticket, txn) { CommitWait = clock.Elapsed - ranAt }));
         }
         else
         {

@@ -22,7 +22,7 @@ public sealed class ClusterPageTests : BrowserTest
         await page.Keyboard.PressAsync("Enter");
         await Expect(page.GetByRole(AriaRole.Row).Filter(new() { HasText = "follower2" })).ToContainTextAsync("stale");
         await Expect(GetLatestRead(page, "follower2")).ToContainTextAsync("→ Paris");
-        await Expect(GetLatestRead(page, "follower1")).ToHaveTextAsync(new Regex(@"^\s*Paris, [\d.]+ m?s\s+trace"));
+        await Expect(GetLatestRead(page, "follower1")).ToHaveTextAsync(new Regex(@"^\s*Paris\s+[\d.]+ m?s\s+trace"));
         await Expect(GetLatestRead(page, "follower1").GetByRole(AriaRole.Link))
             .ToHaveAttributeAsync("href", new Regex("^http://aspire.example/traces/detail/[0-9a-f]{32}$"));
         await Expect(page.GetByText("3 of 5 followers acknowledged the write")).ToBeVisibleAsync();

@@ -97,7 +97,10 @@ internal sealed class PeerConnectionManager(
             }
             else if (message is not PublicationMessage(var publication))
             {
-                Receive(peer, source, message);
+                if (!signal.IsInWait || peer.Connection != source || !loop.TryReceiveAtOnce(peer.Id, message))
+                {
+                    Receive(peer, source, message);
+                }
             }
             else if (peer.IsMember)
             {

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using System.Runtime.ExceptionServices;
 using KvStore.Node.Configuration;
 using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Execution;
@@ -208,6 +209,32 @@ internal sealed class Replica
     {
         CheckOnLoop();
         _inbox.AddMessage(from, message);
+    }
+
+    /// <summary>
+    /// Handles a message about a read index that changes nothing in Raft, which saves an iteration. Call it on the
+    /// loop's thread between iterations.
+    /// </summary>
+    /// <returns>False if the message needs <see cref="Receive"/>.</returns>
+    public bool TryReceiveAtOnce(string from, Message message)
+    {
+        // The message must not overtake those that have been posted.
+        if (message is not (ReadIndexRequest or ReadIndexResponse) || _inbox.HasPostedActions || Raft.IsHalted)
+        {
+            return false;
+        }
+
+        try
+        {
+            return message is ReadIndexRequest request
+                ? ReadIndexServer.TryReceiveAtOnce(from, request)
+                : ReadIndexes.TryReceiveAtOnce(from, (ReadIndexResponse)message);
+        }
+        catch (Exception e)
+        {
+            Post(_ => ExceptionDispatchInfo.Throw(e)); // It is a failure of the loop, and not of the connection.
+            return true;
+        }
     }
 
     /// <inheritdoc cref="RaftNode.SetConnected"/>

@@ -36,7 +36,7 @@ internal sealed class ReadIndexGroup(ReadIndexClient indexes, Poller poller) : I
         if (Open == this)
         {
             Open = null;
-            indexes.Request(ReadIndexKind.Lease, OnCompleted, sendsNow: true);
+            indexes.Request(ReadIndexKind.Lease, OnCompleted, sendsNow: true, clientCount: _clients.Count);
             return;
         }
 

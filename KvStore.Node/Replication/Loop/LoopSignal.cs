@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 using KvStore.Transport;
 
@@ -12,9 +13,14 @@ internal sealed class LoopSignal(Poller? poller = null)
 {
     private readonly ManualResetEventSlim _signaled = new(initialState: false, spinCount: 0);
     private Thread? _loopThread;
+    private bool _isWaiting;
+    private bool _isWoken;
 
     /// <summary>The poller on which the loop reads peer sockets; null when the runtime's sockets are used.</summary>
     public Poller? Poller => poller;
+
+    /// <summary>Whether the caller runs on the loop's thread, for a socket's event within <see cref="Wait"/>.</summary>
+    public bool IsInWait => Thread.CurrentThread == _loopThread && _isWaiting;
 
     /// <summary>Wakes the loop. If the loop is awake, its next wait returns immediately. Thread-safe.</summary>
     public void Wake()
@@ -23,9 +29,14 @@ internal sealed class LoopSignal(Poller? poller = null)
         {
             _signaled.Set();
         }
-        else if (Thread.CurrentThread != _loopThread) // The loop checks for its own work before it sleeps.
+        else if (Thread.CurrentThread != _loopThread)
         {
+            Volatile.Write(ref _isWoken, true);
             poller.Wake();
+        }
+        else if (_isWaiting) // Otherwise the loop checks for its own work before it sleeps.
+        {
+            Volatile.Write(ref _isWoken, true);
         }
     }
 
@@ -35,11 +46,27 @@ internal sealed class LoopSignal(Poller? poller = null)
         _loopThread = Thread.CurrentThread;
         if (poller is not null)
         {
-            poller.Wait(timeout);
+            Poll(poller, timeout);
             return;
         }
 
         _signaled.Wait((int)Math.Ceiling(timeout.TotalMilliseconds));
         _signaled.Reset(); // The iteration that follows serves any wake-up that this discards.
+    }
+
+    // A socket's event ends the wait only if its handler calls Wake.
+    private void Poll(Poller sockets, TimeSpan timeout)
+    {
+        var startedAt = Stopwatch.GetTimestamp();
+        var remaining = timeout;
+        _isWaiting = true;
+        do
+        {
+            sockets.Wait(remaining);
+        }
+        while (!Interlocked.Exchange(ref _isWoken, false)
+            && (remaining = timeout - Stopwatch.GetElapsedTime(startedAt)) > TimeSpan.Zero);
+
+        _isWaiting = false;
     }
 }

@@ -15,6 +15,9 @@ internal sealed class ReplicationLoop(Replica replica)
     /// <inheritdoc cref="Replica.Post"/>
     public void Post(Action<Replica> action) => replica.Post(action);
 
+    /// <inheritdoc cref="Replica.TryReceiveAtOnce"/>
+    public bool TryReceiveAtOnce(string from, Message message) => replica.TryReceiveAtOnce(from, message);
+
     /// <summary>Evaluates a function on the loop, at the start of an iteration.</summary>
     /// <returns>The function's result or exception. Continuations never run on the loop.</returns>
     public Task<T> QueryAsync<T>(Func<Replica, T> function) =>

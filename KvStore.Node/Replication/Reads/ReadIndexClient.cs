@@ -57,7 +57,8 @@ internal sealed class ReadIndexClient(
     {
         get
         {
-            var timer = TimeSpan.MaxValue;
+            // Reads that arrive before the deadline do not wake the loop.
+            var timer = Lease.Target.Deadline > _raft.Now ? Lease.Target.Deadline : TimeSpan.MaxValue;
             foreach (var pipeline in IsIdle ? [] : _pipelines)
             {
                 timer = new TimeSpan(Math.Min(timer.Ticks, pipeline.DueAt.Ticks));
@@ -66,6 +67,8 @@ internal sealed class ReadIndexClient(
             return timer;
         }
     }
+
+    private Pipeline Lease => _pipelines[(int)ReadIndexKind.Lease];
 
     private bool IsIdle => Volatile.Read(ref _batchCount) == 0;
 
@@ -76,11 +79,13 @@ internal sealed class ReadIndexClient(
     /// </param>
     /// <param name="scripts">For <see cref="ReadIndexKind.Scripts"/>. Too many fail at once, on this thread.</param>
     /// <param name="sendsNow">Whether this thread may send the request, which saves a switch to the loop.</param>
+    /// <param name="clientCount">The number of clients that wait for <paramref name="complete"/>.</param>
     public void Request(
         ReadIndexKind kind,
         Action<ReadOutcome, ReadIndex?> complete,
         IReadOnlyList<SharedScript>? scripts = null,
-        bool sendsNow = false)
+        bool sendsNow = false,
+        int clientCount = 1)
     {
         var pipeline = _pipelines[(int)kind];
         var scriptBytes = scripts?.Sum(static script => (long)script.Source.Length) ?? 0;
@@ -99,12 +104,15 @@ internal sealed class ReadIndexClient(
             {
                 pipeline.Open = new Batch();
                 Interlocked.Increment(ref _batchCount);
-                mustWake = !pipeline.IsAwaitingResponse; // Otherwise that response wakes the loop.
             }
 
             pipeline.Open.Reads.Add(complete);
             pipeline.Open.Scripts.AddRange(scripts ?? []);
             pipeline.Open.ScriptBytes += scriptBytes;
+            pipeline.Open.ClientCount += clientCount;
+
+            // Otherwise a response or the target's deadline wakes the loop.
+            mustWake = !pipeline.IsAwaitingResponse && pipeline.DueAt <= clock.Elapsed;
             if (mustWake && sendsNow && _remoteLeader is var (leaderId, clusterId))
             {
                 due = (leaderId, CreateRequest(pipeline, clusterId));
@@ -139,10 +147,33 @@ internal sealed class ReadIndexClient(
             {
                 pipeline.Sent[i].Response = response;
                 pipeline.Sent[i].AnsweredAt = clock.Elapsed;
+                if (pipeline == Lease)
+                {
+                    var clientCount = pipeline.Sent[i].ClientCount + (pipeline.Open?.ClientCount ?? 0);
+                    pipeline.Target = ReadBatchTarget.After(clientCount, pipeline.Sent[i].AnsweredAt);
+                }
             }
 
             pipeline.Update();
         }
+    }
+
+    /// <summary>Handles a response between iterations, if it tells this node nothing new.</summary>
+    public bool TryReceiveAtOnce(string from, ReadIndexResponse response)
+    {
+        if (response.CommitIndex > _raft.CommitIndex || !HasReached(response))
+        {
+            return false;
+        }
+
+        Receive(from, response);
+        CompleteReady();
+        if (NextTimer != TimeSpan.MaxValue)
+        {
+            threads.Wake();
+        }
+
+        return true;
     }
 
     /// <summary>Notes a change of the term or the leader. Call it before an iteration changes the log.</summary>
@@ -170,7 +201,7 @@ internal sealed class ReadIndexClient(
     public void SendRequests()
     {
         // No read has followed the last ones, so their uses of keys need a request of their own.
-        if (IsIdle && !Accesses.IsEmpty && _raft.Now >= _pipelines[(int)ReadIndexKind.Lease].RetryAt)
+        if (IsIdle && !Accesses.IsEmpty && _raft.Now >= Lease.RetryAt)
         {
             Request(ReadIndexKind.Lease, static (_, _) => { });
         }
@@ -247,6 +278,11 @@ internal sealed class ReadIndexClient(
         ReadIndexRequest request;
         lock (_gate)
         {
+            if (pipeline.DueAt > _raft.Now)
+            {
+                return; // A client's thread has just sent it.
+            }
+
             request = CreateRequest(pipeline, _raft.ClusterId);
             if (_leaderId is null || _leaderId != _raft.LeaderId || _term != _raft.Term)
             {
@@ -318,6 +354,8 @@ internal sealed class ReadIndexClient(
 
         public long ScriptBytes { get; set; }
 
+        public int ClientCount { get; set; }
+
         public long Id { get; set; }
 
         public TimeSpan SentAt { get; set; }
@@ -344,8 +382,14 @@ internal sealed class ReadIndexClient(
 
         public TimeSpan RetryAt { get; set; }
 
+        /// <summary>Only the loop sets it.</summary>
+        public ReadBatchTarget Target { get; set; }
+
         /// <summary>When the next request is due. The loop also reads this without the lock.</summary>
-        public TimeSpan DueAt => IsAwaitingResponse ? RetryAt : Open is null ? TimeSpan.MaxValue : TimeSpan.Zero;
+        public TimeSpan DueAt => IsAwaitingResponse ? RetryAt
+            : Open is not { } open ? TimeSpan.MaxValue
+            : open.ClientCount < Target.ClientCount ? Target.Deadline
+            : TimeSpan.Zero;
 
         public int IndexOf(long id) => Sent.Count == 0 ? -1 : Sent.FindLastIndex(batch => batch.Id == id);
 

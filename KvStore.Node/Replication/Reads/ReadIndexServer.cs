@@ -35,7 +35,7 @@ internal sealed class ReadIndexServer(
             return;
         }
 
-        if (follower.IsPaused || follower.Peer.SnapshotIndex > 0 || IsFenced())
+        if (MustRefuse(follower))
         {
             network.Send(from, request.Refuse());
             return;
@@ -43,6 +43,29 @@ internal sealed class ReadIndexServer(
 
         raftNode.ExpediteReplication(follower);
         Answer(from, request, response => network.Send(from, response));
+    }
+
+    /// <summary>Answers between iterations, if the lease suffices and the follower lacks nothing.</summary>
+    public bool TryReceiveAtOnce(string from, ReadIndexRequest request)
+    {
+        if (request.Kind != ReadIndexKind.Lease
+            || !IsLeaderFor(request)
+            || !_raft.IsCaughtUp
+            || scheduler.IsBackdating
+            || _raft.FindFollower(from) is not { } follower
+            || follower.MatchIndex < _raft.LastIndex
+            || MustRefuse(follower)
+            || coordinator.BeginRead() is not { HasLease: true } ticket)
+        {
+            return false;
+        }
+
+        var nowMs = ticket.NowUs / 1_000;
+        raftNode.ExpediteReplication(follower);
+        state.RecordAccesses(request.Accesses, nowMs);
+        network.Send(from, CreateResponse(request, ticket.NowUs, _raft.LastIndex, safeTimeMs: nowMs));
+        network.SendBuffered();
+        return true;
     }
 
     /// <summary>Handles a request of any node, this one included. There is no response once the term is over.</summary>
@@ -87,6 +110,19 @@ internal sealed class ReadIndexServer(
     private bool IsLeaderFor(ReadIndexRequest request) =>
         _raft.Role == Role.Leader && request.Term == _raft.Term && request.ClusterId == _raft.ClusterId;
 
+    private bool MustRefuse(Progress follower) => follower.IsPaused || follower.Peer.SnapshotIndex > 0 || IsFenced();
+
+    private ReadIndexResponse CreateResponse(ReadIndexRequest request, long timeUs, long lastIndex, long safeTimeMs) =>
+        new(request.Id)
+        {
+            ClusterId = request.ClusterId,
+            Term = request.Term,
+            CommitIndex = _raft.CommitIndex,
+            TimeUs = timeUs,
+            LastIndex = lastIndex,
+            SafeTimeMs = safeTimeMs,
+        };
+
     private void Confirm(ReadIndexRequest request, Action<ReadIndexResponse> respond)
     {
         if (!IsLeaderFor(request))
@@ -117,15 +153,8 @@ internal sealed class ReadIndexServer(
         {
             if (outcome == ReadOutcome.Ready)
             {
-                respond(new ReadIndexResponse(request.Id)
-                {
-                    ClusterId = request.ClusterId,
-                    Term = request.Term,
-                    CommitIndex = _raft.CommitIndex,
-                    TimeUs = ticket.NowUs,
-                    LastIndex = lastIndex,
-                    SafeTimeMs = provesAllExpiries ? nowMs : ticket.SafeTimeMs,
-                });
+                var safeTimeMs = provesAllExpiries ? nowMs : ticket.SafeTimeMs;
+                respond(CreateResponse(request, ticket.NowUs, lastIndex, safeTimeMs));
             }
             else if (outcome == ReadOutcome.TimedOut)
             {

@@ -230,6 +230,13 @@ internal sealed class SimulatedNetwork(World world)
         {
             world.Count(isDuplicate ? "late duplicate" : "message");
             link.DeliveredAt = world.Time.Now;
+            if (receiver.BusyUntil <= world.Time.Now
+                && receiver.Replica?.TryReceiveAtOnce(sender.Name, message) == true)
+            {
+                world.Count("message handled between steps");
+                return;
+            }
+
             receiver.Post(delivery.Receive);
         }
     }

@@ -40,6 +40,40 @@ public sealed class FollowerReadTests
         Assert.NotEqual("leader", cluster.Leader);
     }
 
+    [Theory]
+    [InlineData(1, 1, true)]
+    [InlineData(7, 1, true)]
+    [InlineData(40, 30, true)]
+    [InlineData(40, 1, false)]
+    public void A_request_waits_briefly_for_a_crowd_to_return(int answeredCount, int returnedCount, bool isImmediate)
+    {
+        var cluster = new Scenario();
+        var time = cluster.World.Time;
+        var indexes = cluster.World.GetMachine(Follower).Replica!.ReadIndexes;
+        var (requestedAt, sentAt, isDone) = (TimeSpan.Zero, TimeSpan.Zero, false);
+        cluster.World.Network.Filter = (_, _, message) =>
+        {
+            if (message is ReadIndexRequest)
+            {
+                sentAt = time.Now;
+            }
+
+            return true;
+        };
+        cluster.Wait(1);
+
+        indexes.Request(ReadIndexKind.Lease, (_, _) => time.Schedule(default, ReadAgain), clientCount: answeredCount);
+        cluster.WaitUntil(() => isDone);
+
+        Assert.Equal(isImmediate ? 0 : 4, (sentAt - requestedAt).TotalMilliseconds, tolerance: 0.5);
+
+        void ReadAgain()
+        {
+            requestedAt = time.Now;
+            indexes.Request(ReadIndexKind.Lease, (_, _) => isDone = true, clientCount: returnedCount);
+        }
+    }
+
     [Fact]
     public void A_value_that_a_failover_discards_is_never_returned()
     {

@@ -16,11 +16,12 @@ internal sealed class LinearizabilityWorkload(ProcessCluster cluster, string key
     private const int ClientCount = 10;
     private const int HttpClientCount = 5;
     private const int ReaderCount = 3;
+    private const int MinConsecutiveReaderReads = 50;
     private const int KeyCount = 4;
     private const int MaxThinkTimeMs = 40;
     private const int OperationsPerConnection = 1_000; // A RedisClient has a limited lifetime.
 
-    // Longer than any history, but a node that went by its own clock would expire the key after the largest clock jump.
+    // Longer than any history, but a node that went by its wall clock would expire the key after the largest jump.
     private const string Ttl = "EX 1800";
 
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
@@ -31,6 +32,7 @@ internal sealed class LinearizabilityWorkload(ProcessCluster cluster, string key
     private long _logicalClock;
     private int _redisReadCount;
     private int _readerReadCount;
+    private int _consecutiveReaderReads;
     private volatile bool _isStopping;
 
     private enum Status
@@ -62,12 +64,23 @@ internal sealed class LinearizabilityWorkload(ProcessCluster cluster, string key
         .Select(reader => RunReaderAsync(port, new Random((seed * ReaderCount) + reader)))
         .Append(_clients));
 
-    /// <summary>Waits for further reads through the reader endpoint, since failed ones are in no history.</summary>
-    public Task WaitForReadersAsync()
+    /// <summary>
+    /// Waits until the reader endpoint answers every read, and followers serve it. Failed reads are in no history, and
+    /// those on the leader prove nothing about followers.
+    /// </summary>
+    public async Task WaitForReadersAsync()
     {
-        var target = Volatile.Read(ref _readerReadCount) + (ReaderCount * KeyCount);
-        return Eventually.IsTrueAsync(
-            "reads through the reader endpoint", () => Task.FromResult(Volatile.Read(ref _readerReadCount) >= target));
+        Volatile.Write(ref _consecutiveReaderReads, 0);
+        var calls = long.MaxValue;
+        await Eventually.IsTrueAsync("followers to serve the reader endpoint", async () =>
+        {
+            var before = calls;
+            calls = await FollowerCalls.CountAsync(cluster, "eval_ro");
+            return calls > before;
+        });
+        await Eventually.IsTrueAsync(
+            "the reader endpoint to answer every read",
+            () => Task.FromResult(Volatile.Read(ref _consecutiveReaderReads) >= MinConsecutiveReaderReads));
     }
 
     /// <summary>Returns a description of every violation of linearizability or of monotonic reads.</summary>
@@ -310,7 +323,16 @@ internal sealed class LinearizabilityWorkload(ProcessCluster cluster, string key
                 var key = $"{keyPrefix}{random.Next(KeyCount)}";
                 var read = new Operation(key, OperationKind.Read, null, null, Tick(), CompletedAt: null);
                 isAnswered = Record(read, await ExecuteAsync(redis, read, random));
-                Interlocked.Add(ref _readerReadCount, isAnswered ? 1 : 0);
+                if (isAnswered)
+                {
+                    Interlocked.Increment(ref _readerReadCount);
+                    Interlocked.Increment(ref _consecutiveReaderReads);
+                }
+                else
+                {
+                    Volatile.Write(ref _consecutiveReaderReads, 0);
+                }
+
                 await Task.Delay(random.Next(MaxThinkTimeMs));
             }
         }

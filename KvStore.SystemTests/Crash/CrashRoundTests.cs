@@ -81,9 +81,12 @@ public sealed class CrashRoundTests(CrashFixture fixture, ITestOutputHelper outp
 
         var writers = WriteWorkload.Start(Cluster, $"round-{seed}-", seed);
         var history = new LinearizabilityWorkload(Cluster, $"history-{seed}-", seed);
+        var expiries = new ExpiryWorkload(fixture.Proxy!, $"expiry-{seed}-", seed);
         await using (writers)
         await using (history)
+        await using (expiries)
         {
+            expiries.Start();
             history.Start();
             history.StartReaders(fixture.Proxy!.ReaderPort);
             await using var heavyClient = random.Next(3) == 0 ? HeavyClient.Start(Cluster) : null;
@@ -104,6 +107,7 @@ public sealed class CrashRoundTests(CrashFixture fixture, ITestOutputHelper outp
             await HealAndRestoreMembersAsync();
             await writers.WaitForCommittedAsync(50);
             await history.WaitForReadersAsync();
+            await expiries.WaitForExpiryAsync();
         }
 
         await WaitForCleanScrubAsync();
@@ -111,7 +115,9 @@ public sealed class CrashRoundTests(CrashFixture fixture, ITestOutputHelper outp
         await AssertHealthyNodesKeptTheirDataAsync(storeIds);
         output.WriteLine(string.Join(", ", writers.Writes.CountBy(write => write.Outcome)));
         output.WriteLine(history.Summary);
+        output.WriteLine(expiries.Summary);
         Assert.Empty(history.FindViolations());
+        Assert.Empty(expiries.FindViolations());
         await writers.AssertDurableAsync(Cluster.Nodes);
         await AssertExpiredAsync([.. writers.Writes.Where(write => write.ExpiresSoon).Select(write => write.Key)]);
         fixture.CompleteRound();

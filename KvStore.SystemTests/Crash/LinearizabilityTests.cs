@@ -51,6 +51,22 @@ public sealed class LinearizabilityTests
         Assert.Equal(isValid, IsLinearizable(history));
     }
 
+    [Theory]
+    [InlineData(5, true)]
+    [InlineData(7, false)]
+    public void A_key_cannot_be_alive_after_a_read_has_found_it_expired(long invokedAt, bool isValid)
+    {
+        Operation[] history =
+        [
+            new("k", Write, "alive", null, 1, 2),
+            new("k", Write, "expired", null, 3, null),
+            new("k", Read, "expired", null, 4, 6),
+            new("k", Read, "alive", null, invokedAt, 8),
+        ];
+
+        Assert.Equal(isValid, IsLinearizable(history));
+    }
+
     [Fact]
     public void A_compare_and_set_cannot_fail_on_the_expected_value() => Assert.False(IsLinearizable(
         [new("k", Write, "a", null, 1, 2), new("k", CompareAndSet, "b", "a", 3, 4, ConditionFailed: true)]));

@@ -41,16 +41,24 @@ public sealed class ReshardingTests(ITestOutputHelper output) : IAsyncLifetime
             programs, Eventually.IsTrueAsync("all to start", async () => await database.StringGetAsync("c") == 5));
 
         var resharding = ReshardAsync();
+        var readers = Task.WhenAll(_shards.ReaderPorts.Select((port, i) => RecordReaderAsync(port, i, resharding)));
         await Task.WhenAll(
             resharding, RecordAsync(database, 1, resharding), RecordAsync(second.GetDatabase(), 2, resharding));
 
+        var keysByShard = await readers;
         await database.StringSetAsync("{c}stop", 1);
         Array.ForEach(await programs, output.WriteLine);
-        output.WriteLine($"StackExchange.Redis made {_history.Count} operations.");
+        output.WriteLine($"The history has {_history.Count} operations.");
         output.WriteLine($"Leaders were killed while: {string.Join(", ", _phasesAtKills)}.");
         Assert.Equal(10, _phasesAtKills.Count);
         Assert.Contains(MoveInfo.Copying, _phasesAtKills);
         Assert.Contains(MoveInfo.HandingOver, _phasesAtKills);
+
+        // Each reader endpoint has served a key that another one has served too, before or after a move.
+        Assert.All(keysByShard, keys => Assert.Contains(keysByShard, other => other != keys && other.Overlaps(keys)));
+        var followerCalls = await Task.WhenAll(
+            _shards.Primaries.Select((_, i) => FollowerCalls.CountAsync(_shards.GetNodes(i), "mget")));
+        Assert.Contains(followerCalls, calls => calls > 0);
         Assert.All(
             _history.GroupBy(operation => operation.Key),
             key => Assert.Null(LinearizabilityChecker.FindViolation(key)));
@@ -111,6 +119,37 @@ public sealed class ReshardingTests(ITestOutputHelper output) : IAsyncLifetime
             _phasesAtKills.Enqueue(seen?.Phase ?? "idle");
             return _shards.KillLeaderAsync(shard);
         }
+    }
+
+    // Asks one reader endpoint for every key, and returns those that it has served. A cluster client would follow the
+    // first MOVED, and so miss a follower that serves a slot too early or for too long.
+    private async Task<HashSet<string>> RecordReaderAsync(int port, int seed, Task until)
+    {
+        var random = new Random(seed);
+        var served = new HashSet<string>();
+        using var pace = new PeriodicTimer(TimeSpan.FromMilliseconds(5));
+        using var redis = await RedisClient.ConnectAsync(port);
+        Assert.Equal("+OK", await redis.ExecuteAsync("READONLY"));
+        while (!until.IsCompleted && await pace.WaitForNextTickAsync())
+        {
+            redis.RenewDeadline();
+            var key = $"counter{random.Next(KeyCount)}";
+            var invokedAt = Interlocked.Increment(ref _logicalClock);
+            var reply = await redis.ExecuteAsync($"MGET {key}");
+            var completedAt = Interlocked.Increment(ref _logicalClock);
+            if (reply.Split(' ') is ["*1", _, .. var value])
+            {
+                _history.Enqueue(new(key, OperationKind.Read, value.SingleOrDefault(), null, invokedAt, completedAt));
+                served.Add(key);
+            }
+            else
+            {
+                // A shard that has not joined yet knows no owner.
+                Assert.Matches("^-(MOVED|CLUSTERDOWN) ", reply);
+            }
+        }
+
+        return served;
     }
 
     private async Task RecordAsync(IDatabase database, int seed, Task until)

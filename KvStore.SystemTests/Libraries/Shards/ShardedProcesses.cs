@@ -19,6 +19,9 @@ internal sealed class ShardedProcesses : IAsyncDisposable
     /// <summary>The primary endpoints. Three have the keys <c>b</c>, <c>c</c> and <c>a</c>, in that order.</summary>
     public IReadOnlyList<NodeEndpoint> Primaries => [.. _shards.Select(shard => shard.Primary)];
 
+    /// <summary>The ports of the reader endpoints, whether or not the nodes list them.</summary>
+    public IEnumerable<int> ReaderPorts => _shards.Select(shard => shard.Primary.ReaderPort);
+
     /// <summary>Whether the nodes get a <c>READER_ADDRESS</c>.</summary>
     public bool ListsReaders { get; init; }
 

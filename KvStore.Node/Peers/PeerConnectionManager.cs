@@ -97,10 +97,7 @@ internal sealed class PeerConnectionManager(
             }
             else if (message is not PublicationMessage(var publication))
             {
-                if (!signal.IsInWait || peer.Connection != source || !loop.TryReceiveAtOnce(peer.Id, message))
-                {
-                    Receive(peer, source, message);
-                }
+                Receive(peer, source, message);
             }
             else if (peer.IsMember)
             {
@@ -152,11 +149,20 @@ internal sealed class PeerConnectionManager(
     }
 
     // A message from a connection that has been replaced is dropped.
-    private void Receive(RemoteNode peer, PeerConnection connection, Message message) => loop.Post(replica =>
+    private void Receive(RemoteNode peer, PeerConnection connection, Message message)
     {
-        if (peer.Connection == connection)
+        if (signal.IsInWait && peer.Connection == connection && loop.TryReceiveAtOnce(peer.Id, message))
         {
-            replica.Receive(peer.Id, message);
+            signal.KeepWaiting();
+            return;
         }
-    });
+
+        loop.Post(replica =>
+        {
+            if (peer.Connection == connection)
+            {
+                replica.Receive(peer.Id, message);
+            }
+        });
+    }
 }

@@ -212,7 +212,7 @@ internal sealed class Replica
     }
 
     /// <summary>
-    /// Handles a message about a read index that changes nothing in Raft, which saves an iteration. Call it on the
+    /// Handles a message about a read index that changes nothing in Raft, and so needs no iteration. Call it on the
     /// loop's thread between iterations.
     /// </summary>
     /// <returns>False if the message needs <see cref="Receive"/>.</returns>

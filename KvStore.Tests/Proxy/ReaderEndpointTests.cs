@@ -284,13 +284,19 @@ public sealed class ReaderEndpointTests(ReaderScenario shared) : IClassFixture<R
         var node = test.Cluster["follower1"];
         var header = ("traceparent", $"00-{traceId}-{ActivitySpanId.CreateRandom()}-01");
 
-        await Eventually.IsTrueAsync("a read to find an uncommitted write", async () =>
+        await Eventually.IsTrueAsync("a read to find a write after its index", async () =>
         {
-            var lastIndex = await test.Cluster.GetLastIndexAsync();
-            var writing = test.Proxy.ExecuteAsync("INCR n");
-            await node.WaitForStatusAsync("to log the write", status => status.GetInt64("last_index") > lastIndex);
-            await node.Client.RequestAsync(HttpMethod.Get, "/keys/n?latest=true", header: header);
-            await writing;
+            // While the read waits for the lag of the first write, the later ones arrive.
+            List<Task> requests = [];
+            for (var i = 0; i < 3; i++)
+            {
+                var lastIndex = await test.Cluster.GetLastIndexAsync();
+                requests.Add(test.Proxy.ExecuteAsync("INCR n"));
+                await node.WaitForStatusAsync("to log the write", status => status.GetInt64("last_index") > lastIndex);
+                requests.Add(node.Client.RequestAsync(HttpMethod.Get, "/keys/n?latest=true", header: header));
+            }
+
+            await Task.WhenAll(requests);
             return spans.Any(span => span.TraceId == traceId && span.DisplayName == "commit wait");
         });
     }

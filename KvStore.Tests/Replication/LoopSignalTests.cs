@@ -67,10 +67,40 @@ public sealed class LoopSignalTests
         await RunOnDedicatedThread(() => signal.Wait(WaitTimeout)).WaitAsync(TestTimeout);
     }
 
+    [Fact]
+    public async Task An_event_that_needs_no_iteration_prolongs_the_wait_unless_its_handler_wakes_the_loop()
+    {
+        var signal = CreateSignal(usesPoller: true);
+        if (signal.Poller is { } poller)
+        {
+            var events = new HandledEvents(signal);
+            poller.Post(events);
+
+            await RunOnDedicatedThread(() => signal.Wait(WaitTimeout)).WaitAsync(TestTimeout);
+
+            Assert.Equal(3, events.Count);
+        }
+    }
+
     // Waiting sets Poller.Current for the rest of the thread's life, so it must not happen on the thread pool.
     private static Task RunOnDedicatedThread(Action action) =>
         Task.Factory.StartNew(action, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
 
     private static LoopSignal CreateSignal(bool usesPoller) =>
         new(usesPoller && OperatingSystem.IsLinux() ? new Poller() : null);
+
+    private sealed class HandledEvents(LoopSignal signal) : IThreadPoolWorkItem
+    {
+        public int Count { get; private set; }
+
+        public void Execute()
+        {
+            signal.KeepWaiting();
+            signal.Poller!.Post(this);
+            if (++Count == 3)
+            {
+                signal.Wake();
+            }
+        }
+    }
 }

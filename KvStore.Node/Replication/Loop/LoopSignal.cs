@@ -15,6 +15,7 @@ internal sealed class LoopSignal(Poller? poller = null)
     private Thread? _loopThread;
     private bool _isWaiting;
     private bool _isWoken;
+    private bool _keepsWaiting;
 
     /// <summary>The poller on which the loop reads peer sockets; null when the runtime's sockets are used.</summary>
     public Poller? Poller => poller;
@@ -40,7 +41,10 @@ internal sealed class LoopSignal(Poller? poller = null)
         }
     }
 
-    /// <summary>Waits for <see cref="Wake"/> or the timeout. Must be called on the replication loop.</summary>
+    /// <summary>Says that a socket's event needs no iteration. Call it only if <see cref="IsInWait"/>.</summary>
+    public void KeepWaiting() => _keepsWaiting = true;
+
+    /// <summary>Waits for <see cref="Wake"/>, a socket's event or the timeout. Call it on the loop.</summary>
     public void Wait(TimeSpan timeout)
     {
         _loopThread = Thread.CurrentThread;
@@ -54,7 +58,6 @@ internal sealed class LoopSignal(Poller? poller = null)
         _signaled.Reset(); // The iteration that follows serves any wake-up that this discards.
     }
 
-    // A socket's event ends the wait only if its handler calls Wake.
     private void Poll(Poller sockets, TimeSpan timeout)
     {
         var startedAt = Stopwatch.GetTimestamp();
@@ -62,9 +65,11 @@ internal sealed class LoopSignal(Poller? poller = null)
         _isWaiting = true;
         do
         {
+            _keepsWaiting = false;
             sockets.Wait(remaining);
         }
         while (!Interlocked.Exchange(ref _isWoken, false)
+            && _keepsWaiting
             && (remaining = timeout - Stopwatch.GetElapsedTime(startedAt)) > TimeSpan.Zero);
 
         _isWaiting = false;

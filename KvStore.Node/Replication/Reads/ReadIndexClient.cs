@@ -111,7 +111,7 @@ internal sealed class ReadIndexClient(
             pipeline.Open.ScriptBytes += scriptBytes;
             pipeline.Open.ClientCount += clientCount;
 
-            // Otherwise a response or the target's deadline wakes the loop.
+            // Otherwise the request follows a response, further clients or the target's deadline.
             mustWake = !pipeline.IsAwaitingResponse && pipeline.DueAt <= clock.Elapsed;
             if (mustWake && sendsNow && _remoteLeader is var (leaderId, clusterId))
             {
@@ -193,6 +193,7 @@ internal sealed class ReadIndexClient(
         {
             pipeline.Sent.ForEach(static batch => batch.Response = null);
             pipeline.RetryAt = TimeSpan.Zero;
+            pipeline.Target = default;
             pipeline.Update();
         }
     }

@@ -74,6 +74,30 @@ public sealed class FollowerReadTests
         }
     }
 
+    // The time of its Raft core stands still, and would never reach the end of the wait.
+    [Fact]
+    public void A_node_that_halts_while_it_waits_for_a_crowd_refuses_further_reads()
+    {
+        var cluster = new Scenario();
+        var replica = cluster.World.GetMachine(Follower).Replica!;
+        ReadOutcome? outcome = null;
+
+        replica.ReadIndexes.Request(
+            ReadIndexKind.Lease, (_, _) => cluster.World.Time.Schedule(default, ReadAndHalt), clientCount: 40);
+        cluster.WaitUntil(() => outcome is not null);
+
+        Assert.Equal(ReadOutcome.NotLeader, outcome);
+
+        // The machine would restart the node before its second iteration.
+        void ReadAndHalt()
+        {
+            replica.ReadIndexes.Request(ReadIndexKind.Lease, (result, _) => outcome = result);
+            replica.Post(_ => throw new KvStore.Storage.DiskFullException("The disk is full.", new IOException()));
+            replica.RunIteration();
+            replica.RunIteration();
+        }
+    }
+
     [Fact]
     public void A_value_that_a_failover_discards_is_never_returned()
     {

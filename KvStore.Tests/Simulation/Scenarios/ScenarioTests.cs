@@ -288,7 +288,7 @@ public sealed class ScenarioTests
 
         cluster.World.Leader!.Post(leader =>
         {
-            leader.Receive("follower1", delayed);
+            leader.RaftNode.Step("follower1", delayed);
             isBehind = follower.LastResponse!.IsApplyBehind;
         });
         cluster.WaitUntil(() => isBehind is not null);

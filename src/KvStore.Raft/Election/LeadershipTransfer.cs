@@ -88,10 +88,10 @@ internal sealed class LeadershipTransfer(RaftState state)
         }
     }
 
-    /// <summary>Repeats <see cref="TimeoutNow"/>, which may have been lost. A candidate ignores it.</summary>
+    /// <summary>Repeats <see cref="TimeoutNow"/>, which may have been lost.</summary>
     public void OnHeartbeat()
     {
-        if (IsTargetCampaigning)
+        if (IsTargetCampaigning && state.Now < _deadline)
         {
             SendTimeoutNow();
         }

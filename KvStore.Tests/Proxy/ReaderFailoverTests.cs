@@ -1,10 +1,14 @@
+using KvStore.Node.Redis;
+using Microsoft.Extensions.DependencyInjection;
+
 namespace KvStore.Tests.Proxy;
 
 /// <summary>Clients of the reader endpoint while nodes leave and return.</summary>
 [Trait(Speed.Trait, Speed.Medium)]
 public sealed class ReaderFailoverTests : IAsyncLifetime
 {
-    private ReaderScenario Test { get; } = new();
+    // No test may pass because a script has reached its time limit.
+    private ReaderScenario Test { get; } = new() { Cluster = { Settings = { ["COMMAND_TIMEOUT_MS"] = "120000" } } };
 
     private TestCluster Cluster => Test.Cluster;
 
@@ -58,6 +62,27 @@ public sealed class ReaderFailoverTests : IAsyncLifetime
         await WaitForNodesAsync([client], "follower1");
 
         Assert.Equal("*-1", await client.ExecuteAsync("XREAD BLOCK 1 STREAMS events $"));
+    }
+
+    [Fact]
+    public async Task A_runaway_script_ends_on_the_follower_that_its_client_has_left()
+    {
+        using var client = await Test.ConnectAsync();
+        var node = await Test.FindNodeAsync(client);
+        var server = Cluster[node].Services.GetRequiredService<RedisServer>();
+        var connection = server.Connections.Single(candidate => candidate.IsReader);
+        await client.SendPipelineAsync("EVAL_RO \"local kept = ('x'):rep(2e6) while true do end\" 0");
+        await Eventually.IsTrueAsync("the script to run", () => Task.FromResult(server.Memory.UsedBytes > 4_000_000));
+
+        await Cluster.PauseReplicationAsync(node);
+
+        await Eventually.IsTrueAsync(
+            "the script and its connection to end", () => Task.FromResult(!server.Connections.Contains(connection)));
+        Assert.StartsWith("-NOTBUSY", await Cluster[node].ExecuteAsync("SCRIPT KILL"));
+        using var killer = await Test.ConnectAsync();
+        await Eventually.IsTrueAsync(
+            "the script to be killed on its new node", async () => await killer.ExecuteAsync("SCRIPT KILL") == "+OK");
+        Assert.StartsWith("-ERR Script killed by user", await client.ReadReplyAsync());
     }
 
     [Fact]

@@ -24,6 +24,12 @@ internal sealed class CommandAborts(RedisConnection connection)
             throw new ExecutionAbortedException("ERR The client was killed. Nothing was changed.");
         }
 
+        // Each move would otherwise leave another copy of a runaway script behind.
+        if (connection is { IsReader: true, IsAbandoned: true })
+        {
+            throw new ExecutionAbortedException("ERR The client has left this node. Nothing was changed.");
+        }
+
         // A proxy's client would wait for a result that this node cannot log.
         if ((connection.RequiresLeader && !connection.Server.Status.IsWritableLeader)
             || (connection.Server.IsStopping && (steps > MaxStepsWhileStopping || HasDelayedShutdown())))

@@ -96,6 +96,12 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// <summary>A token that is canceled when the client disconnects.</summary>
     public CancellationToken Disconnected => _transport.ConnectionClosed;
 
+    /// <summary>
+    /// Whether the client's proxy takes no more replies, because it has moved or dropped the client. One that is only
+    /// <see cref="Disconnected"/> may have closed just its sending side. Any thread may read it.
+    /// </summary>
+    public bool IsAbandoned => _transport is TunnelStream { IsClosed: true };
+
     /// <summary>The name set by <c>CLIENT SETNAME</c>; empty if there is none.</summary>
     public string Name { get; set; } = "";
 

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Net.Security;
 using KvStore.Node.Execution;
+using KvStore.Node.Redis;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Proxy;
@@ -222,17 +223,23 @@ public sealed class ReaderEndpointTests(ReaderScenario shared) : IClassFixture<R
         Assert.Matches("^-ERR .* session affinity", await client.ExecuteAsync($"CLIENT TRACKING ON REDIRECT {id}"));
     }
 
-    [Fact]
-    public async Task A_script_is_shared_while_a_later_request_of_its_pipeline_still_waits()
+    [Theory]
+    [InlineData("XREAD BLOCK 0 STREAMS events $")]
+    [InlineData("EVAL_RO \"for i = 1, 1e6 do end\" 0")]
+    public async Task A_script_is_shared_before_its_reply_although_a_later_request_waits(string later)
     {
         await using var test = await ReaderScenario.StartAsync();
         using var client = await test.ConnectAsync();
+        var server = test.Cluster[await test.FindNodeAsync(client)].Services.GetRequiredService<RedisServer>();
+        var connection = server.Connections.Single(candidate => candidate.IsReader);
+        await client.ExecuteAsync("EVAL_RO \"for i = 1, 1e6 do end\" 0"); // So that only one script is new below.
+        await test.Cluster.SetLagAsync(300, 300);
 
-        await client.SendPipelineAsync("SCRIPT LOAD \"return 3\"", "XREAD BLOCK 0 STREAMS events $");
+        await client.SendPipelineAsync("SCRIPT LOAD \"return 3\"", later);
         var sha1 = (await client.ReadReplyAsync())![4..];
 
-        await Eventually.IsTrueAsync(
-            "the leader to have the script", async () => await test.Proxy.ExecuteAsync($"EVALSHA {sha1} 0") == ":3");
+        Assert.True(connection.UnsharedScripts!.Sharing.IsCompleted);
+        Assert.Equal(":3", await test.Proxy.ExecuteAsync($"EVALSHA {sha1} 0"));
     }
 
     [Theory]

@@ -119,6 +119,11 @@ internal sealed class ClientOutput(RedisConnection connection)
     /// <summary>Sends what has been written, or queues it if the client is not ready for it.</summary>
     public async ValueTask SendWrittenAsync()
     {
+        if (connection.UnsharedScripts is { } scripts)
+        {
+            await scripts.Sharing;
+        }
+
         var bytes = _replies.Output.UnflushedBytes;
         if (bytes == 0)
         {

@@ -460,6 +460,11 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     public async ValueTask ExecuteInOrderAsync(AsyncHandler handler, Arguments request)
     {
         await Output.DrainAsync(drainAll: true);
+        if (UnsharedScripts is { } scripts)
+        {
+            await scripts.Sharing; // The send below must not wait for this while the handler may use the output.
+        }
+
         Calls.RestartTimer();
         var reply = handler(this, request);
         if (!reply.IsCompleted)

@@ -15,6 +15,9 @@ internal sealed class UnsharedScripts(RedisConnection connection)
 
     public bool IsEmpty => _scripts.Count == 0;
 
+    /// <summary>Completes when each script that was sent is logged or given up. No reply may leave earlier.</summary>
+    public Task Sharing { get; private set; } = Task.CompletedTask;
+
     /// <summary>Adds a script if there is room. A handler that runs again may repeat this.</summary>
     public void Add(string sha1, ReadOnlyMemory<byte> source, bool isEvictable)
     {
@@ -43,7 +46,9 @@ internal sealed class UnsharedScripts(RedisConnection connection)
         {
             List<SharedScript> scripts = [.. _unsent.Select(sha1 => _scripts[sha1])];
             _unsent.Clear();
-            _sent.Enqueue((scripts, connection.ReadIndex.RequestAsync(ReadIndexKind.Scripts, scripts)));
+            var logging = connection.ReadIndex.RequestAsync(ReadIndexKind.Scripts, scripts);
+            _sent.Enqueue((scripts, logging));
+            Sharing = Task.WhenAll(Sharing, logging);
         }
     }
 

@@ -1,3 +1,6 @@
+using KvStore.Node.Execution;
+using Microsoft.Extensions.DependencyInjection;
+
 namespace KvStore.Tests.Proxy;
 
 /// <summary>The commands with which a client of the reader endpoint acts on those of another follower.</summary>
@@ -21,6 +24,21 @@ public sealed class ReaderBroadcastTests
         await Eventually.IsTrueAsync("the kill to succeed", async () => await killer.ExecuteAsync(kill) == "+OK");
 
         Assert.StartsWith("-ERR Script killed by user", await victim.ReadReplyAsync());
+    }
+
+    [Fact]
+    public async Task Earlier_replies_do_not_wait_for_the_other_nodes()
+    {
+        await using var test = await ReaderScenario.StartAsync();
+        using var client = await test.ConnectAsync();
+        var other = test.Cluster[await test.FindNodeAsync(client) == "follower1" ? "follower2" : "follower1"];
+        Assert.Equal("+OK", await other.ExecuteAsync("CLIENT PAUSE 60000"));
+
+        await client.SendPipelineAsync("PING", "CLIENT LIST");
+        Assert.Equal("+PONG", await client.ReadReplyAsync());
+        other.Services.GetRequiredService<ClientPause>().ResumeIfOlderThan(long.MaxValue);
+
+        Assert.Contains(" laddr=", await client.ReadReplyAsync());
     }
 
     [Fact]

@@ -378,6 +378,13 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             {
                 foreach (var (payload, laterData) in broadcasts)
                 {
+                    // A short frame can become a large reply, or take seconds. A pipeline of them must neither pile
+                    // its replies up, nor go on without its client.
+                    if ((await WaitForClientAsync(_output.FlushAsync(), connection)).IsCompleted)
+                    {
+                        throw new IOException("The client has disconnected.");
+                    }
+
                     await new Broadcaster(client, endpoint, RelayBroadcast.Parse(payload)).RunAsync(connection.Node);
                     _output.Write(laterData.WrittenSpan);
                 }

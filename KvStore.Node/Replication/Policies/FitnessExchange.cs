@@ -176,9 +176,9 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
             return FindRecent(peer) is { IsVoter: true, IsReceiverActive: true } report ? GetSyncMs(report) : null;
         }
 
-        // Only its leader knows anything about a node of an earlier release.
+        // Only its leader knows anything about a node of an earlier release, and only once it has responded.
         var syncMs = follower is { LastResponse.Health.IsUnfitToLead: true } ? LegacyMaxSyncMs : 0;
-        return follower is null || _raft.IsActive(peer) ? syncMs : null;
+        return follower is null || (follower.LastResponse is not null && _raft.IsActive(peer)) ? syncMs : null;
     }
 
     private bool ExchangesReports(Peer peer) => Math.Min(options.Format, peer.Format) >= FormatVersions.FitnessReports;

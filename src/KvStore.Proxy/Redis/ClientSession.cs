@@ -19,6 +19,10 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         "UNKNOWN The leader was lost repeatedly with this request in flight, so it is not sent again. "
         + "It may or may not have taken effect.";
 
+    private const string ReadNotRepeatedError =
+        "TRYAGAIN A node was lost repeatedly with this request in flight, so it is not sent again. "
+        + "Nothing was written.";
+
     private static readonly TimeSpan StuckClientTimeout = TimeSpan.FromMilliseconds(500);
 
     // How long a retired leader may stay silent. One that is reachable finishes its commands and says so sooner.
@@ -180,7 +184,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             endpoint.Logger.RequestNotRepeated("Redis", $"{client.RemoteEndPoint}", node.NodeId);
             endpoint.Metrics.Redis.RecordUnknownOutcome(UnknownOutcomeReason.RepeatedLoss);
             var rejected = _state.HasPartialReply ? default : _state.Requests.Unanswered;
-            endpoint.Commands.Reject(rejected, NotRepeatedError, _output);
+            endpoint.Commands.Reject(rejected, isReader ? ReadNotRepeatedError : NotRepeatedError, _output);
             return false;
         }
 

@@ -3,6 +3,7 @@ using System.Diagnostics;
 using System.Net.Security;
 using KvStore.Node.Execution;
 using KvStore.Node.Redis;
+using KvStore.Tests.Api;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Proxy;
@@ -93,6 +94,62 @@ public sealed class ReaderEndpointTests(ReaderScenario shared) : IClassFixture<R
         await shared.Proxy.ExecuteAsync("SET cached 1");
 
         Assert.Equal(">2 $10 invalidate *1 $6 cached", await client.ReadReplyAsync());
+    }
+
+    [Fact]
+    public async Task A_key_with_a_tracked_prefix_is_invalidated_without_a_read()
+    {
+        using var client = await shared.ConnectAsync();
+        await client.ExecutePipelineAsync("HELLO 3", "CLIENT TRACKING ON BCAST PREFIX city:");
+        await shared.Proxy.ExecuteAsync("SET town:1 1");
+        await shared.Proxy.ExecuteAsync("SET city:1 1");
+
+        Assert.Equal(">2 $10 invalidate *1 $6 city:1", await client.ReadReplyAsync());
+    }
+
+    [Fact]
+    public async Task A_key_is_invalidated_when_it_expires()
+    {
+        using var client = await shared.ConnectAsync();
+        await client.ExecutePipelineAsync("HELLO 3", "CLIENT TRACKING ON BCAST PREFIX brief");
+        await shared.Proxy.ExecuteAsync("SET brief 1 PX 2000");
+
+        // The first is for the write, and the second for the expiration.
+        Assert.Equal(">2 $10 invalidate *1 $5 brief", await client.ReadReplyAsync());
+        Assert.Equal(">2 $10 invalidate *1 $5 brief", await client.ReadReplyAsync());
+        Assert.Equal("_", await client.ExecuteAsync("GET brief"));
+    }
+
+    [Fact]
+    public async Task A_flush_invalidates_all_keys()
+    {
+        await using var test = new ReaderScenario();
+        test.Cluster.Settings["ALLOW_FLUSH"] = "true";
+        await test.InitializeAsync();
+        await test.Proxy.ExecuteAsync("SET cached 1");
+        using var client = await test.ConnectAsync();
+        await client.ExecutePipelineAsync("HELLO 3", "CLIENT TRACKING ON", "GET cached");
+
+        Assert.Equal("+OK", await test.Proxy.ExecuteAsync("FLUSHDB"));
+        Assert.Equal(">2 $10 invalidate _", await client.ReadReplyAsync());
+    }
+
+    [Fact]
+    [Trait(Needs.Trait, Needs.Certificates)]
+    public async Task Both_endpoints_share_one_limit_on_clients()
+    {
+        await using var test = await AdmissionScenario.StartAsync("proxy", password: "");
+        int[] ports = [test.Server.RedisPort, ((TestProxy)test.Server).ReaderPort];
+        for (var i = 0; i < AdmissionScenario.MaxClients; i++)
+        {
+            Assert.Equal("+PONG", await PingAsync(ports[i % 2]));
+        }
+
+        Assert.StartsWith("-ERR max number of clients reached", await PingAsync(ports[0]));
+        Assert.StartsWith("-ERR max number of clients reached", await PingAsync(ports[1]));
+
+        async Task<string?> PingAsync(int port) =>
+            await (await test.OpenAsync(port, count: 1, "PING\r\n"))[0].ReadReplyAsync();
     }
 
     [Fact]

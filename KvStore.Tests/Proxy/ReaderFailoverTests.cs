@@ -114,9 +114,16 @@ public sealed class ReaderFailoverTests : IAsyncLifetime
         await CheckInvalidationAsync("before");
 
         await Cluster.StopNodeAsync(await Test.FindNodeAsync(client));
+        var message = await target.ReadReplyAsync();
+        while (message == "*3 $7 message $20 __redis__:invalidate *1 $6 before")
+        {
+            message = await target.ReadReplyAsync(); // The check may have written that key more than once.
+        }
+
+        Assert.Equal("*3 $7 message $20 __redis__:invalidate $-1", message);
         await CheckInvalidationAsync("after");
 
-        // A move invalidates all keys, and that message can stand for the first write too.
+        // Each connection's move invalidates all keys, and that message can stand for the first write too.
         Task CheckInvalidationAsync(string key) => Eventually.IsTrueAsync($"{key} to be invalidated", async () =>
         {
             Assert.StartsWith("$", await client.ExecuteAsync($"GET {key}"));

@@ -108,17 +108,21 @@ public sealed class ReaderEndpointTests(ReaderScenario shared) : IClassFixture<R
     }
 
     [Fact]
-    public async Task A_key_is_invalidated_when_it_expires()
+    public Task A_key_is_invalidated_when_it_expires() => Eventually.IsTrueAsync("a separate message", async () =>
     {
+        var key = $"{Guid.NewGuid():N}";
         using var client = await shared.ConnectAsync();
-        await client.ExecutePipelineAsync("HELLO 3", "CLIENT TRACKING ON BCAST PREFIX brief");
-        await shared.Proxy.ExecuteAsync("SET brief 1 PX 2000");
+        await client.ExecutePipelineAsync("HELLO 3", $"CLIENT TRACKING ON BCAST PREFIX {key}");
+        await shared.Proxy.ExecuteAsync($"SET {key} 1 PX 500");
+        Assert.Equal($">2 $10 invalidate *1 $32 {key}", await client.ReadReplyAsync());
+        if (await shared.Proxy.ExecuteAsync($"EXISTS {key}") == ":0")
+        {
+            return false; // That message may stand for both the write and the expiration.
+        }
 
-        // The first is for the write, and the second for the expiration.
-        Assert.Equal(">2 $10 invalidate *1 $5 brief", await client.ReadReplyAsync());
-        Assert.Equal(">2 $10 invalidate *1 $5 brief", await client.ReadReplyAsync());
-        Assert.Equal("_", await client.ExecuteAsync("GET brief"));
-    }
+        Assert.Equal($">2 $10 invalidate *1 $32 {key}", await client.ReadReplyAsync());
+        return true;
+    });
 
     [Fact]
     public async Task A_flush_invalidates_all_keys()

@@ -19,6 +19,6 @@ internal static partial class ProxyLog
     [LoggerMessage(
         403,
         LogLevel.Warning,
-        "Not repeating the {Protocol} request of {Client}: {NodeId} is the third leader lost with it in flight")]
+        "Not repeating the {Protocol} request of {Client}: {NodeId} is the third node lost with it in flight")]
     public static partial void RequestNotRepeated(this ILogger logger, string protocol, string client, string nodeId);
 }

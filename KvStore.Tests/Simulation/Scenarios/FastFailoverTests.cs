@@ -47,6 +47,27 @@ public sealed class FastFailoverTests
         Assert.Equal(("leader", 2), (cluster.Leader, cluster.GetRaft("leader").Term));
     }
 
+    [Fact]
+    public void Without_a_preferred_leader_nodes_that_connect_late_give_nobody_a_head_start()
+    {
+        var cluster = new Scenario(writeQuorum: null, nodeCount: 3);
+        string[] nodes = ["leader", "follower1", "follower2"];
+        cluster.ChangeSettings(settings => settings with { PreferredLeader = "" });
+        cluster.Wait(1);
+        cluster.Write("leader");
+        cluster.Wait(1);
+        cluster.Crash(nodes);
+        cluster.KeepOnlyLinks(isSilent: false);
+        Array.ForEach(nodes, cluster.Start);
+        cluster.Wait(4);
+
+        cluster.Heal();
+        cluster.WaitUntil(() => cluster.GetRaft("follower1").FindPeer("follower2")!.IsConnected);
+        cluster.Wait(1);
+
+        Assert.NotNull(cluster.World.Leader);
+    }
+
     [Theory]
     [InlineData(3, false, 0.15)]
     [InlineData(6, false, 0.15)]

@@ -108,7 +108,7 @@ internal sealed class ElectionTimer(RaftState state)
     public void OnFirstMajorityConnected()
     {
         var isStarting = LeaderSeenAt == TimeSpan.MinValue;
-        var awaitsPreferred = state is { PreferredLeaderId: not null, IsPreferredLeader: false };
+        var awaitsPreferred = state is { PreferredLeaderId.Length: > 0, IsPreferredLeader: false };
         if (isStarting && awaitsPreferred && NextPreVoteAt <= state.Now + MaxPreVoteInterval)
         {
             Reset(NoLeaderTimeout);

@@ -7,6 +7,10 @@ namespace KvStore.Node.Replication;
 /// Sends and receives <see cref="FitnessReport"/>s. From them a node knows which peers it reaches, how fast their disks
 /// are, and that a silent peer is only waiting for its disk. Used on the replication loop, except where documented.
 /// </summary>
+/// <remarks>
+/// Reports go to every connected node of the cluster. A node that lags behind may not have heard of the newer members,
+/// but it is in their quorums.
+/// </remarks>
 internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode, SyncMonitor disk, IPeerNetwork network)
 {
     /// <summary>The fsync time above which a release before format 8 calls itself unfit to lead.</summary>
@@ -55,12 +59,17 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
     /// <summary>Processes a peer's report.</summary>
     public void Receive(string from, FitnessReport report)
     {
-        if (_raft.FindPeer(from) is not { IsMember: true } peer || report.ClusterId != _raft.ClusterId)
+        if (_raft.FindPeer(from) is not { } peer || report.ClusterId != _raft.ClusterId)
         {
             return;
         }
 
         _received[from] = (report, RunningTime);
+        if (!peer.IsMember)
+        {
+            return;
+        }
+
         raftNode.ObserveTerm(peer, report.Term);
         if (report is { DiskWaitMs: > 0, IsReceiverActive: true } && report.Term == _raft.Term)
         {
@@ -125,7 +134,7 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
         };
         _sent =
         [
-            .. from peer in _raft.Peers
+            .. from peer in _raft.KnownNodes
                where ExchangesReports(peer)
                select (peer.Id, report with { IsReceiverActive = IsActive(peer) }),
         ];

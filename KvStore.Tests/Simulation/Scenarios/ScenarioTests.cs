@@ -290,6 +290,55 @@ public sealed class ScenarioTests
         Assert.Equal(1, cluster.World.Leader!.Replica!.Policies.Fitness.MeasureOwnFitness().ReachedCount);
     }
 
+    // Seed 901369: a leader with a slow disk stayed, because its successors seemed to have no fast quorum.
+    [Fact]
+    public void A_new_member_counts_on_a_follower_that_has_not_heard_of_it()
+    {
+        var cluster = new Scenario(writeQuorum: 1, nodeCount: 3, spareCount: 1);
+        cluster.World.Network.Filter =
+            (_, to, message) => to != "follower2" || message is not (EntriesMessage { Count: > 0 } or InstallSnapshot);
+        Assert.True(cluster.AddMember("follower3"));
+        cluster.WaitUntil(() => cluster.GetRaft("follower3").IsVoter);
+
+        cluster.Wait(3);
+
+        Assert.Equal(3, cluster.GetRaft("follower2").Members.Count);
+        var added = cluster.World.GetMachine("follower3").Replica!;
+        Assert.Equal(3, added.Policies.Fitness.MeasureOwnFitness().ReachedCount);
+    }
+
+    // Seed 901973: the peers' readings had become too old, so the winner followed its own wrong wall clock.
+    [Fact]
+    public void A_long_campaign_still_starts_the_cluster_time_at_the_median_of_the_wall_clocks()
+    {
+        var cluster = new Scenario(writeQuorum: 1, nodeCount: 3);
+        var candidate = cluster.World.GetMachine("leader");
+        string[] nodes = ["leader", "follower1", "follower2"];
+        cluster.Crash(nodes);
+        candidate.WallClockSkew = TimeSpan.FromHours(1);
+        (string From, Message Message)? vote = null;
+        cluster.World.Network.Filter = (from, _, message) =>
+        {
+            vote ??= message is VoteResponse ? (from, message) : null;
+            return from == "leader" || message is not (PreVote or VoteResponse);
+        };
+        Array.ForEach(nodes, cluster.Start);
+        cluster.WaitUntil(() => vote is not null);
+
+        // Like a slow fsync, a pause extends the campaign.
+        for (var i = 0; i < 3; i++)
+        {
+            candidate.Pause(TimeSpan.FromSeconds(3));
+            cluster.Wait(3.01);
+        }
+
+        candidate.Post(replica => replica.Receive(vote!.Value.From, vote.Value.Message));
+        cluster.Wait(0.1);
+
+        Assert.True(candidate.IsLeader);
+        Assert.InRange(candidate.Replica!.NowMs - cluster.World.Time.NowMs, -10_000, 10_000);
+    }
+
     // Seed 840920: a follower that seemed full again for a moment was passed over as the successor.
     [Theory]
     [InlineData(0)]

@@ -6,11 +6,13 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
     private readonly Dictionary<Peer, VoteResponse> _votes = [];
     private readonly List<GrantedLease> _previousLeases = []; // Of this node and its voters, when they voted.
     private LeaderChange _change = LeaderChange.Unknown; // The reason for the latest campaign.
-    private TimeSpan _campaignedAt;
     private TimeSpan _campaignDeadline;
     private TimeSpan _awaitsOutcomeUntil = TimeSpan.MinValue; // Of the campaign that has this node's vote.
     private TimeSpan? _activeSince; // A peer that has answered no pre-vote since then is not expected to vote.
     private long _highestPreVoteTerm; // Pre-vote responses report terms but do not change this node's term.
+
+    /// <summary>When this node's latest campaign began.</summary>
+    public TimeSpan CampaignedAt { get; private set; }
 
     /// <summary>When the campaign of this candidate is decided or times out.</summary>
     public TimeSpan NextTimer => state.Quorum.IsSoleVoter ? state.Now : _campaignDeadline;
@@ -159,7 +161,7 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
             $"Election Safety: term {state.Term} already has a leader, or this node has not voted for itself.");
         state.IsCandidate = false;
         state.Leader = new LeaderState(state, membership, snapshots, [.. _previousLeases], _change);
-        state.Leader.Start(peerClocks, timer.OnElected(_campaignedAt));
+        state.Leader.Start(peerClocks, timer.OnElected(CampaignedAt));
     }
 
     /// <summary>Becomes a candidate in a new term, and requests votes once its own vote is persisted.</summary>
@@ -173,7 +175,7 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
         BecomeFollower(Math.Max(nextTerm, minTerm), state.Options.NodeId);
         VoteFor(state.Options.NodeId);
         state.IsCandidate = true;
-        _campaignedAt = state.Now;
+        CampaignedAt = state.Now;
         _campaignDeadline = state.Now + RaftState.ResponseTimeout;
         _votes.Clear();
         _previousLeases.Clear();

@@ -167,8 +167,8 @@ internal sealed class PreVoting(
     {
         foreach (var (response, sentAt, receivedAt) in _preVotes.Values)
         {
-            // A candidate sends no pre-votes, so the responses are older by the duration of the campaign.
-            if (state.Now - sentAt >= 2 * RaftState.ResponseTimeout)
+            // A candidate sends no pre-votes, so it keeps those that began its campaign, however long that has taken.
+            if (election.CampaignedAt - sentAt >= RaftState.ResponseTimeout)
             {
                 continue;
             }
@@ -250,8 +250,8 @@ internal sealed class PreVoting(
     }
 
     // A leader without a majority goes on appending, so on slow links every pre-vote can be outdated on arrival. A
-    // refusal for a log that this node has received since therefore counts. After a fetch it must ask again, because
-    // the leader may have recovered meanwhile.
+    // refusal for a log that this node has received since therefore counts. The refusals that led to a fetch do not,
+    // because the leader may have recovered during the fetch.
     private bool IsGrant(PreVoteResult preVote) => preVote.Response.IsGranted
         || (preVote.Response.HasNewerLog
             && preVote.SentAt > _fetchStartedAt

@@ -75,7 +75,7 @@ internal sealed class ReadIndexClient(
     /// <summary>Requests an index for reads that have arrived. Thread-safe.</summary>
     /// <param name="complete">
     /// Called on the loop. The index is null after a timeout, or with <see cref="ReadOutcome.NotLeader"/> if the leader
-    /// gives none to this node.
+    /// gives none to this node, or this node cannot reach it.
     /// </param>
     /// <param name="scripts">For <see cref="ReadIndexKind.Scripts"/>. Too many fail at once, on this thread.</param>
     /// <param name="sendsNow">Whether this thread may send the request, which saves a switch to the loop.</param>
@@ -328,7 +328,9 @@ internal sealed class ReadIndexClient(
 
     private ReadOutcome? GetOutcome(Batch batch)
     {
-        if (_isStopped || _raft.IsHalted || batch.Response is { IsRefused: true })
+        // A damaged follower reaches every index, but may have the wrong data there.
+        var isUnfit = _isStopped || _raft.IsHalted || _raft is { IsDamaged: true, Role: not Role.Leader };
+        if (isUnfit || batch.Response is { IsRefused: true })
         {
             return ReadOutcome.NotLeader;
         }
@@ -339,7 +341,13 @@ internal sealed class ReadIndexClient(
         }
 
         var maxLag = TimeSpan.FromMilliseconds(_raft.Settings?.MaxDelayMs ?? 0);
-        return clock.Elapsed - batch.SentAt >= options.WriteTimeout + maxLag ? ReadOutcome.TimedOut : null;
+        if (clock.Elapsed - batch.SentAt < options.WriteTimeout + maxLag)
+        {
+            return null;
+        }
+
+        // If another node has responded, only this one is behind, and the leader can answer the read.
+        return batch.Response is null || _raft.Role == Role.Leader ? ReadOutcome.TimedOut : ReadOutcome.NotLeader;
     }
 
     // A log that has an entry of the leader's term is a prefix of the leader's log.

@@ -99,6 +99,37 @@ public sealed class FollowerReadTests
     }
 
     [Fact]
+    public void A_follower_that_knows_its_store_to_be_damaged_leaves_reads_to_other_nodes()
+    {
+        var cluster = new Scenario();
+        var follower = cluster.World.GetMachine(Follower);
+        ReadOutcome? outcome = null;
+        cluster.World.Network.Filter = (_, _, message) => message is not RebuildGrant;
+        follower.Post(replica => replica.RaftNode.MarkDamaged());
+
+        follower.Post(replica => replica.ReadIndexes.Request(ReadIndexKind.Quorum, (result, _) => outcome = result));
+        cluster.WaitUntil(() => outcome is not null);
+
+        Assert.Equal(ReadOutcome.NotLeader, outcome);
+    }
+
+    [Fact]
+    public void A_follower_that_cannot_catch_up_in_time_leaves_the_read_to_the_leader()
+    {
+        var cluster = new Scenario(configure: options => options with { WriteTimeout = TimeSpan.FromSeconds(1) });
+        ReadOutcome? outcome = null;
+        cluster.World.Network.Filter =
+            (_, to, message) => to != Follower || message is not EntriesMessage { Count: > 0 };
+        cluster.Write("leader");
+
+        cluster.World.GetMachine(Follower)
+            .Post(replica => replica.ReadIndexes.Request(ReadIndexKind.Quorum, (result, _) => outcome = result));
+        cluster.WaitUntil(() => outcome is not null);
+
+        Assert.Equal(ReadOutcome.NotLeader, outcome);
+    }
+
+    [Fact]
     public void A_value_that_a_failover_discards_is_never_returned()
     {
         var cluster = new Scenario();

@@ -23,6 +23,10 @@ internal sealed class RelaySweeper(RedisServer server)
         }
     }
 
+    // Such a reader sends no request that could fail: it trusts its cache, or is in XREAD BLOCK.
+    private static bool WaitsForWrites(RedisConnection connection) =>
+        connection.IsReader && (connection.Tracking is not null || connection.BlockedRead is not null);
+
     private void Sweep(RedisConnection connection)
     {
         if (connection.Relay?.Receipts is not { } receipts)
@@ -34,9 +38,9 @@ internal sealed class RelaySweeper(RedisServer server)
         {
             connection.Abort(); // Its tunnel has broken without this node noticing.
         }
-        else if (connection is { IsReader: true, Tracking: not null } && !server.Status.HasLeader)
+        else if (WaitsForWrites(connection) && !server.Status.HasLeader)
         {
-            connection.RequestClose(); // This node learns of no writes, so the client's cache may be going stale.
+            connection.RequestClose(); // This node learns of no writes, and the proxy may know one that does.
         }
         else if (connection.IsBlocked)
         {

@@ -132,17 +132,79 @@ public sealed class ReaderFailoverTests : IAsyncLifetime
         });
     }
 
-    [Fact]
-    public async Task Without_a_quorum_a_read_fails()
+    [Theory]
+    [InlineData("leader")]
+    [InlineData("follower1")]
+    public async Task Without_a_quorum_a_read_fails_and_a_blocked_one_ends(string survivor)
     {
         await using var proxy = await Cluster.StartProxyAsync(new() { ["LEADER_TIMEOUT_MS"] = "1000" });
-        using var client = await RedisClient.ConnectAsync(proxy.ReaderPort);
-        await Cluster.StopNodeAsync("follower1");
         await Cluster.StopNodeAsync("follower2");
-        await Eventually.IsTrueAsync(
-            "the lease to end", async () => await Cluster.Leader.ExecuteAsync("GET k") != "$-1");
+        using var client = await RedisClient.ConnectAsync(proxy.ReaderPort);
+        using var blocked = await RedisClient.ConnectAsync(proxy.ReaderPort);
+        await WaitForNodesAsync([client, blocked], "follower1", "follower1");
+        await blocked.SendPipelineAsync("XREAD BLOCK 0 STREAMS events $");
+        await Test.WaitUntilBlockedAsync("follower1");
 
+        await Cluster.StopNodeAsync(survivor == "leader" ? "follower1" : "leader");
+
+        Assert.Null(await blocked.ReadReplyAsync());
         Assert.StartsWith("-TRYAGAIN", await client.ExecuteAsync("GET k"));
+    }
+
+    [Fact]
+    public async Task A_client_is_not_rebalanced_while_its_message_is_on_the_way()
+    {
+        await Cluster.PauseReplicationAsync("follower1");
+        await Cluster.PauseReplicationAsync("follower2");
+        using var subscriber = await Test.Proxy.ConnectRedisAsync();
+        await subscriber.ExecuteAsync("SUBSCRIBE news");
+        using var client = await Test.ConnectAsync();
+        await WaitForNodesAsync([client], "leader");
+        await Cluster.Leader.ExecuteAsync("CLIENT PAUSE 2500 WRITE");
+        await client.SendPipelineAsync("PUBLISH news first");
+        var receiving = subscriber.ReadReplyAsync();
+        await Test.WaitUntilBlockedAsync("leader", receiving);
+        await Cluster.PostAdminAsync("/admin/replication/follower1/resume");
+        await Eventually.IsTrueAsync(
+            "the client to be assigned to the follower",
+            () => Task.FromResult(Test.Proxy.Tracker.Readers.CountClients().Contains(("follower1", 1))));
+
+        // The proxy would move the client before this request.
+        await client.SendPipelineAsync("PUBLISH news second");
+
+        Assert.EndsWith("first", await receiving);
+        Assert.EndsWith("second", await subscriber.ReadReplyAsync());
+    }
+
+    [Fact]
+    public async Task A_client_can_connect_under_any_lag_that_the_write_timeout_allows()
+    {
+        await using var test = new ReaderScenario();
+        test.Cluster.Settings["WRITE_TIMEOUT_MS"] = "30000";
+        test.Cluster.Settings["LEADER_TIMEOUT_MS"] = "30000";
+        await test.InitializeAsync();
+        await test.Cluster.SetLagAsync(7000, 7000);
+        await test.Cluster.WaitForConvergenceAsync();
+        using var writer = await test.Proxy.ConnectRedisAsync();
+        await CommitAsync();
+        using var client = await RedisClient.ConnectAsync(test.Proxy.ReaderPort);
+
+        // Every attempt to attach the client finds a recent write to wait for.
+        var pinging = client.ExecuteAsync("PING");
+        while (!pinging.IsCompleted)
+        {
+            await CommitAsync();
+        }
+
+        Assert.Equal("+PONG", await pinging);
+
+        async Task CommitAsync()
+        {
+            var lastIndex = await test.Cluster.GetLastIndexAsync();
+            await writer.SendPipelineAsync("INCR n");
+            await test.Cluster.Leader.WaitForStatusAsync(
+                "to commit the write", status => status.GetInt64("commit_index") > lastIndex);
+        }
     }
 
     private Task WaitForNodesAsync(RedisClient[] clients, params string[] nodes) =>

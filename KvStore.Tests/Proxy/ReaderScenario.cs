@@ -52,8 +52,12 @@ public sealed class ReaderScenario : IAsyncLifetime, IAsyncDisposable
         return Cluster.Nodes.Single(node => info.Contains($" laddr=127.0.0.1:{node.RedisPort} ")).Id;
     }
 
-    internal Task WaitUntilBlockedAsync(string nodeId) => Eventually.IsTrueAsync(
+    /// <param name="nodeId">The node on which a client is to block.</param>
+    /// <param name="reply">Ends the wait too, for a command that blocks only for a while.</param>
+    internal Task WaitUntilBlockedAsync(string nodeId, Task? reply = null) => Eventually.IsTrueAsync(
         $"a reader to block on {nodeId}",
-        () => Task.FromResult(
-            Cluster[nodeId].Services.GetRequiredService<RedisServer>().Connections.Any(client => client.IsBlocked)));
+        () => Task.FromResult(reply is { IsCompleted: true }
+            || Cluster[nodeId].Services.GetRequiredService<RedisServer>().Connections.Any(IsBlocked)));
+
+    private static bool IsBlocked(RedisConnection client) => client.IsBlocked;
 }

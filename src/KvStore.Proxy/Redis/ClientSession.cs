@@ -341,7 +341,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         _drained = null;
         return !_input.IsStopped
             && _state is { IsBoundToNode: false, HasPartialReply: false, MoveObstacle: null }
-            && !endpoint.Commands.MayBlock(_state.Requests.CopyUnanswered());
+            && endpoint.Commands.CanRestart(_state.Requests.CopyUnanswered());
     }
 
     private async Task<RelayFrame?> ReceiveRepliesAsync(NodeConnection connection)

@@ -5,7 +5,8 @@ namespace KvStore.Proxy;
 
 /// <summary>All that a proxy knows of Redis commands. It asks only when a session moves or fails.</summary>
 /// <param name="IsBlocking">Returns whether a request can block its client, like <c>BRPOP</c>.</param>
-public sealed record CommandClassifier(Func<Arguments, bool> IsBlocking)
+/// <param name="MayPublish">Returns whether a request can publish a message, like a script.</param>
+public sealed record CommandClassifier(Func<Arguments, bool> IsBlocking, Func<Arguments, bool> MayPublish)
 {
     // An error can be many times the size of its request, and all of them are in memory at once.
     private const int MaxRejections = 10_000;
@@ -20,8 +21,10 @@ public sealed record CommandClassifier(Func<Arguments, bool> IsBlocking)
         }
     }
 
-    /// <summary>Returns whether any of some requests can block its client.</summary>
-    internal bool MayBlock(ReadOnlyMemory<byte> requests) => Parse(requests).Any(IsBlocking);
+    /// <summary>Returns whether a reader's requests can start over on another node, and lose nothing.</summary>
+    /// <remarks>A blocked one could skip an entry, and a repeated one publishes no message.</remarks>
+    internal bool CanRestart(ReadOnlyMemory<byte> requests) =>
+        !Parse(requests).Any(request => IsBlocking(request) || MayPublish(request));
 
     /// <summary>Returns the contexts of the <c>TRACEPARENT</c> commands among some requests.</summary>
     internal static IEnumerable<ActivityContext> FindTraceParents(ReadOnlyMemory<byte> requests) =>

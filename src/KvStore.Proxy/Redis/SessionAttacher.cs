@@ -189,7 +189,10 @@ internal sealed class SessionAttacher(
     private async Task<NodeConnection?> ConnectAsync(Upstream node, CancellationToken cancellationToken)
     {
         using var timeout = new LinkedTimeout(endpoint.Time, cancellationToken);
-        timeout.CancelAfter(AttachTimeout);
+
+        // A reader's node first waits out its simulated lag, which can be nearly as long as the write timeout.
+        var mayLagLonger = reader is not null && node.Claim.WriteTimeout > AttachTimeout;
+        timeout.CancelAfter(mayLagLonger ? node.Claim.WriteTimeout : AttachTimeout);
         var poller = client.GetPoller();
         var tunnel = await endpoint.Tunnels.GetAsync(node, poller).WaitAsync(timeout.Token);
         var connection = new NodeConnection(node, tunnel.Open(client.GetAccount()));

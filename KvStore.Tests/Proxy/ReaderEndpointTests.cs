@@ -37,6 +37,43 @@ public sealed class ReaderEndpointTests(ReaderScenario shared) : IClassFixture<R
     }
 
     [Fact]
+    public async Task A_read_does_not_use_the_index_of_an_earlier_one_that_still_waits()
+    {
+        await using var test = await ReaderScenario.StartAsync();
+        using var client = await test.ConnectAsync();
+        var node = test.Cluster[await test.FindNodeAsync(client)];
+        await node.ExecuteAsync("CLIENT PAUSE 60000");
+        await client.SendPipelineAsync("GET other");
+        await test.WaitUntilBlockedAsync(node.Id);
+
+        // The follower receives nothing while it syncs.
+        await Task.WhenAll(node.DelayNextFsync(TimeSpan.FromMilliseconds(500)), test.Proxy.ExecuteAsync("SET k old"));
+        await test.Proxy.ExecuteAsync("SET k new");
+        await client.SendPipelineAsync("GET k");
+        node.Services.GetRequiredService<ClientPause>().ResumeIfOlderThan(long.MaxValue);
+
+        Assert.Equal(["$-1", "$3 new"], await client.ReadRepliesAsync(2));
+    }
+
+    [Fact]
+    public async Task A_blocked_read_that_times_out_gets_an_entry_that_its_follower_has_yet_to_receive()
+    {
+        await using var test = await ReaderScenario.StartAsync();
+
+        await Eventually.IsTrueAsync("an entry to be added before the timeout", async () =>
+        {
+            var key = $"{Guid.NewGuid():N}";
+            using var client = await test.ConnectAsync();
+            var node = test.Cluster[await test.FindNodeAsync(client)];
+            var reading = client.ExecuteAsync($"XREAD BLOCK 400 STREAMS {key} 0");
+            await test.WaitUntilBlockedAsync(node.Id, reading);
+            await Task.WhenAll(node.DelayNextFsync(TimeSpan.FromMilliseconds(700)), test.Proxy.ExecuteAsync("INCR n"));
+            await test.Proxy.ExecuteAsync($"XADD {key} 1-1 n new");
+            return (await reading).EndsWith("$3 new", StringComparison.Ordinal);
+        });
+    }
+
+    [Fact]
     public async Task The_endpoint_is_a_replica_of_the_primary_endpoint_even_on_a_single_node()
     {
         await using var cluster = await TestCluster.StartAsync(new() { Size = 1 });
@@ -232,6 +269,7 @@ public sealed class ReaderEndpointTests(ReaderScenario shared) : IClassFixture<R
             await client.ExecutePipelineAsync([.. Enumerable.Repeat("GET popular", 300)]);
             return await shared.Proxy.ExecuteAsync("OBJECT FREQ popular") == ":255";
         });
+        Assert.Matches("^-ERR .* primary endpoint", await client.ExecuteAsync("OBJECT FREQ popular"));
     }
 
     [Fact]

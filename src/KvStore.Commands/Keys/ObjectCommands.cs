@@ -46,10 +46,22 @@ internal static class ObjectCommands
     }
 
     /// <summary><c>OBJECT FREQ key</c>. Unlike Redis's counter, the result is not logarithmic.</summary>
-    private static Reply ObjectFrequency(Transaction txn, Arguments request) =>
-        txn.Read(request[2].Span).Value is null ? Reply.Null
-        : txn.GetEvictionGroup().Policy.IsLfu ? txn.GetFrequency(request[2].Span)
-        : Reply.Error("ERR An LFU maxmemory policy is not selected, access frequency not tracked.");
+    private static Reply ObjectFrequency(Transaction txn, Arguments request)
+    {
+        if (txn.Read(request[2].Span).Value is null)
+        {
+            return Reply.Null;
+        }
+
+        if (!txn.GetEvictionGroup().Policy.IsLfu)
+        {
+            return Reply.Error("ERR An LFU maxmemory policy is not selected, access frequency not tracked.");
+        }
+
+        return txn.GetFrequency(request[2].Span) is { } frequency
+            ? frequency
+            : Reply.Error("ERR Only the leader counts how often keys are used. Ask the primary endpoint.");
+    }
 
     // Neither idle times nor references are tracked, so every existing key gets the same reply.
     private static DataHandler IfKeyExists(Reply reply) =>

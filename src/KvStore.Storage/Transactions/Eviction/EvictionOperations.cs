@@ -59,8 +59,11 @@ public static class EvictionOperations
     }
 
     /// <summary>Returns how often this node has lately seen a key used, from 0 to 255.</summary>
-    public static int GetFrequency(this Transaction txn, ReadOnlySpan<byte> key) =>
-        txn.Source.Accesses?.Find(KeyComparer.HashLong(txn.Namespace, key))?.GetCount(txn.StartTimeMs) ?? 0;
+    /// <returns>Null if the transaction reports its uses to another node, which counts them.</returns>
+    public static int? GetFrequency(this Transaction txn, ReadOnlySpan<byte> key) =>
+        txn is { Source.Accesses: null, AccessLog: not null }
+            ? null
+            : txn.Source.Accesses?.Find(KeyComparer.HashLong(txn.Namespace, key))?.GetCount(txn.StartTimeMs) ?? 0;
 
     /// <summary>Measures what the writes so far do to the size of a group, in O(keys).</summary>
     /// <returns>The growth, which is negative if they free space, and the size of the largest written key.</returns>

@@ -105,14 +105,15 @@ public sealed class KvStoreResourceTests
     }
 
     [Fact]
-    public async Task WithHostPort_sets_the_port_of_the_connection_string()
+    public async Task Both_ports_of_the_connection_string_can_be_fixed()
     {
         await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
         builder.Configuration["KvStore:Isolated"] = "false";
 
-        var cluster = builder.AddKvStore("shop").WithHostPort(6379);
+        var cluster = builder.AddKvStore("shop").WithHostPort(6379).WithReaderHostPort(6378);
 
         Assert.Equal(6379, cluster.Resource.PrimaryEndpoint.EndpointAnnotation.Port);
+        Assert.Equal(6378, cluster.Resource.ReaderEndpoint.EndpointAnnotation.Port);
         Assert.Null(cluster.WithHostPort(null).Resource.PrimaryEndpoint.EndpointAnnotation.Port);
     }
 

@@ -121,6 +121,18 @@ public static class KvStoreBuilderExtensions
         return cluster;
     }
 
+    /// <summary>Sets the port of the reader endpoint, which the connection string names too.</summary>
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="port">The port on the host. If null, a free port is chosen at each start.</param>
+    /// <remarks>A test gets a free port all the same, unless <c>KvStore:Isolated</c> is false.</remarks>
+    [AspireExport]
+    public static IResourceBuilder<KvStoreResource> WithReaderHostPort(
+        this IResourceBuilder<KvStoreResource> cluster, int? port)
+    {
+        cluster.Resource.ReaderEndpoint.EndpointAnnotation.Port = cluster.Resource.IsIsolated ? null : port;
+        return cluster;
+    }
+
     /// <summary>Sets the password for Redis and HTTP clients.</summary>
     /// <param name="cluster">The cluster.</param>
     /// <param name="password">The parameter with the password. If null, clients need no password.</param>

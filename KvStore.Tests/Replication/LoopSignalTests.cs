@@ -67,19 +67,18 @@ public sealed class LoopSignalTests
         await RunOnDedicatedThread(() => signal.Wait(WaitTimeout)).WaitAsync(TestTimeout);
     }
 
-    [Fact]
-    public async Task An_event_that_needs_no_iteration_prolongs_the_wait_unless_its_handler_wakes_the_loop()
+    [LinuxTheory("epoll")]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task The_wait_goes_on_only_after_an_event_that_needs_no_iteration(bool lastEventWakes)
     {
         var signal = CreateSignal(usesPoller: true);
-        if (signal.Poller is { } poller)
-        {
-            var events = new HandledEvents(signal);
-            poller.Post(events);
+        var events = new HandledEvents(signal, lastEventWakes);
+        signal.Poller!.Post(events);
 
-            await RunOnDedicatedThread(() => signal.Wait(WaitTimeout)).WaitAsync(TestTimeout);
+        await RunOnDedicatedThread(() => signal.Wait(WaitTimeout)).WaitAsync(TestTimeout);
 
-            Assert.Equal(3, events.Count);
-        }
+        Assert.Equal(3, events.Count);
     }
 
     // Waiting sets Poller.Current for the rest of the thread's life, so it must not happen on the thread pool.
@@ -89,16 +88,20 @@ public sealed class LoopSignalTests
     private static LoopSignal CreateSignal(bool usesPoller) =>
         new(usesPoller && OperatingSystem.IsLinux() ? new Poller() : null);
 
-    private sealed class HandledEvents(LoopSignal signal) : IThreadPoolWorkItem
+    private sealed class HandledEvents(LoopSignal signal, bool lastEventWakes) : IThreadPoolWorkItem
     {
         public int Count { get; private set; }
 
         public void Execute()
         {
-            signal.KeepWaiting();
             signal.Poller!.Post(this);
-            if (++Count == 3)
+            if (++Count < 3)
             {
+                signal.KeepWaiting();
+            }
+            else if (lastEventWakes)
+            {
+                signal.KeepWaiting();
                 signal.Wake();
             }
         }

@@ -3,6 +3,7 @@ using Xunit.Abstractions;
 namespace KvStore.Tests.Redis;
 
 /// <summary>What the sentinels say about a follower that fails and returns.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class SentinelEventTests(ITestOutputHelper output)
 {
     [UnixFact("SIGSTOP")]

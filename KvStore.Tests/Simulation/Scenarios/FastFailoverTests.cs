@@ -68,6 +68,31 @@ public sealed class FastFailoverTests
         Assert.NotNull(cluster.World.Leader);
     }
 
+    // Seed 903300, in which a damaged node granted every pre-vote, and then could not store its vote.
+    [Fact]
+    public void A_candidate_that_keeps_losing_leaves_its_voters_to_the_others()
+    {
+        var cluster = new Scenario(writeQuorum: null, nodeCount: 5);
+        string[] nodes = ["leader", "follower1", "follower2", "follower3", "follower4"];
+        cluster.Crash(nodes);
+        cluster.Partition("leader follower1 follower2 | follower2 follower3 follower4");
+        cluster.World.Network.Filter = (from, to, message) =>
+        {
+            if (from != "follower1" || message is not VoteResponse vote)
+            {
+                return from != "follower1" || message is not PreVote;
+            }
+
+            cluster.World.GetMachine(to).Post(replica => replica.Receive(from, vote with { IsGranted = false }));
+            return false;
+        };
+
+        Array.ForEach(nodes, cluster.Start);
+        cluster.Wait(8);
+
+        Assert.NotNull(cluster.World.Leader);
+    }
+
     [Theory]
     [InlineData(3, false, 0.15)]
     [InlineData(6, false, 0.15)]

@@ -6,11 +6,15 @@ internal sealed class ElectionTimer(RaftState state)
     /// <summary>How long a node waits for a leader after it has started, or has entered a new term.</summary>
     public static readonly TimeSpan NoLeaderTimeout = TimeSpan.FromSeconds(1.5);
 
+    // More failed campaigns in a row are hardly bad luck.
+    private const int MaxSplitVotes = 2;
+
     private static readonly TimeSpan MaxPreVoteInterval = TimeSpan.FromSeconds(1);
 
     // A peer that can never win keeps sending pre-votes, so what it can cost this node is bounded.
     private bool _hasPostponedRound;
     private bool _hasConceded; // Since the last timeout began.
+    private int _failedCampaignCount; // Since this node last knew of a leader.
     private LeaderChange? _leaderLoss;
     private TimeSpan? _leaderLostAt;
 
@@ -116,10 +120,16 @@ internal sealed class ElectionTimer(RaftState state)
     }
 
     /// <summary>Starts over with more jitter, because the candidates may have been too close together.</summary>
-    public void OnCampaignFailed()
+    /// <remarks>
+    /// Each campaign binds its voters for <see cref="NoLeaderTimeout"/>. A node that keeps losing would bind them for
+    /// ever, so it waits until they have been free for a round, in which another node can win.
+    /// </remarks>
+    public void OnCampaignFailed(TimeSpan campaignedAt)
     {
         PreVoteInterval *= 2;
-        Reset(TimeSpan.Zero);
+        _failedCampaignCount++;
+        var untilOthersHaveTried = campaignedAt + NoLeaderTimeout + MaxPreVoteInterval - state.Now;
+        Reset(_failedCampaignCount > MaxSplitVotes ? TimeSpans.Max(untilOthersHaveTried, default) : TimeSpan.Zero);
     }
 
     /// <summary>
@@ -192,6 +202,7 @@ internal sealed class ElectionTimer(RaftState state)
     private void ForgetLoss()
     {
         LeaderSeenAt = state.Now;
+        _failedCampaignCount = 0;
         _leaderLoss = null;
         _leaderLostAt = null;
         FirstRoundAt = null;

@@ -137,8 +137,11 @@ public sealed class ReaderFailoverTests : IAsyncLifetime
     [InlineData("follower1")]
     public async Task Without_a_quorum_a_read_fails_and_a_blocked_one_ends(string survivor)
     {
-        await using var proxy = await Cluster.StartProxyAsync(new() { ["LEADER_TIMEOUT_MS"] = "1000" });
+        // Two of four nodes can commit, but the leader cannot hand over before it stops.
+        await Cluster.AddNodeAsync("follower3");
         await Cluster.StopNodeAsync("follower2");
+        await Cluster.StopNodeAsync("follower3");
+        await using var proxy = await Cluster.StartProxyAsync(new() { ["LEADER_TIMEOUT_MS"] = "4000" });
         using var client = await RedisClient.ConnectAsync(proxy.ReaderPort);
         using var blocked = await RedisClient.ConnectAsync(proxy.ReaderPort);
         await WaitForNodesAsync([client, blocked], "follower1", "follower1");
@@ -177,7 +180,7 @@ public sealed class ReaderFailoverTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_client_can_connect_under_any_lag_that_the_write_timeout_allows()
+    public async Task A_client_can_connect_under_any_lag_that_the_timeouts_allow()
     {
         await using var test = new ReaderScenario();
         test.Cluster.Settings["WRITE_TIMEOUT_MS"] = "30000";

@@ -75,7 +75,7 @@ internal sealed class ReadIndexClient(
     /// <summary>Requests an index for reads that have arrived. Thread-safe.</summary>
     /// <param name="complete">
     /// Called on the loop. The index is null after a timeout, or with <see cref="ReadOutcome.NotLeader"/> if the leader
-    /// gives none to this node, or this node cannot reach it.
+    /// gives none to this node, or this node is damaged or does not catch up in time.
     /// </param>
     /// <param name="scripts">For <see cref="ReadIndexKind.Scripts"/>. Too many fail at once, on this thread.</param>
     /// <param name="sendsNow">Whether this thread may send the request, which saves a switch to the loop.</param>

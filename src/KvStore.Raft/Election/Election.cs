@@ -204,6 +204,6 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
     private void AbandonCampaign()
     {
         state.IsCandidate = false;
-        timer.OnCampaignFailed(CampaignedAt);
+        timer.OnCampaignFailed();
     }
 }

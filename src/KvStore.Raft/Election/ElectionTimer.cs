@@ -124,12 +124,11 @@ internal sealed class ElectionTimer(RaftState state)
     /// Each campaign binds its voters for <see cref="NoLeaderTimeout"/>. A node that keeps losing would bind them for
     /// ever, so it waits until they have been free for a round, in which another node can win.
     /// </remarks>
-    public void OnCampaignFailed(TimeSpan campaignedAt)
+    public void OnCampaignFailed()
     {
         PreVoteInterval *= 2;
         _failedCampaignCount++;
-        var untilOthersHaveTried = campaignedAt + NoLeaderTimeout + MaxPreVoteInterval - state.Now;
-        Reset(_failedCampaignCount > MaxSplitVotes ? TimeSpans.Max(untilOthersHaveTried, default) : TimeSpan.Zero);
+        Reset(_failedCampaignCount > MaxSplitVotes ? NoLeaderTimeout + MaxPreVoteInterval : TimeSpan.Zero);
     }
 
     /// <summary>

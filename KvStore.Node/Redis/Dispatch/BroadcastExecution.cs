@@ -12,7 +12,7 @@ internal static class BroadcastExecution
     public static bool AppliesTo(Command command, Arguments request) => command switch
     {
         ConnectionCommand { Name: "client" } => command.FindSubcommand(request)?.Name is "kill" or "list" or "unblock",
-        ScriptCommand script => script.IsKill(request),
+        IKillsScripts script => script.IsKill(request),
         _ => false,
     };
 
@@ -20,7 +20,7 @@ internal static class BroadcastExecution
     public static async ValueTask ExecuteAsync(Command command, RedisConnection connection, Arguments request)
     {
         await connection.Output.DrainAsync(drainAll: true);
-        var part = command is ScriptCommand script
+        var part = command is IKillsScripts script
             ? script.Kill(connection, request)
             : ((ConnectionCommand)command).Execute(connection, request);
         var login = new SessionSettings

@@ -7,7 +7,7 @@ namespace KvStore.Node.Redis;
 /// A command that runs or manages scripts. The leader treats a script as a write unless the command is read-only,
 /// because what a script does is not known in advance. A follower runs a script for as long as it reads.
 /// </summary>
-internal sealed class ScriptCommand : DataCommand, IExecutableCommand
+internal sealed class ScriptCommand : DataCommand, IExecutableCommand, IKillsScripts
 {
     private const int KeyCountIndex = 2;
     private const int FirstKeyIndex = KeyCountIndex + 1;
@@ -48,10 +48,10 @@ internal sealed class ScriptCommand : DataCommand, IExecutableCommand
     public override bool RunsOnFollower(Arguments request) =>
         FindSubcommand(request) is null or { IsReadOnly: true } or { RunsOnFollower: true };
 
-    /// <summary>Returns whether a request is <c>SCRIPT KILL</c> or <c>FUNCTION KILL</c>.</summary>
+    /// <inheritdoc />
     public bool IsKill(Arguments request) => request.Count == 2 && FindSubcommand(request) is { Name: "kill" };
 
-    /// <summary>Executes a request for which <see cref="IsKill"/> holds.</summary>
+    /// <inheritdoc />
     public Reply Kill(RedisConnection connection, Arguments request)
     {
         connection.Calls.FeedMonitors(request);

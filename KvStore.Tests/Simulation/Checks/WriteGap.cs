@@ -59,7 +59,7 @@ internal sealed class WriteGap(World world)
         var maxSlowLeaderTime = world.Leader?.Replica!.Raft.Format < FormatVersions.FitnessReports
             ? MaxSlowLeaderTimeBeforeReports
             : MaxSlowLeaderSyncs * world.Options.Timeouts.Yield; // A longer fsync counts as a hang.
-        if (world.Leader?.SyncTime is { } syncTime
+        if (FindSlowSyncTime() is { } syncTime
             && _slowLeaderTime < MaxSlowLeaderSyncs * syncTime
             && _slowLeaderTime < maxSlowLeaderTime)
         {
@@ -69,5 +69,21 @@ internal sealed class WriteGap(World world)
         {
             _outage += interval;
         }
+    }
+
+    // Before format 8, a slow follower too must find out by itself. Until it says so, its leader counts on it.
+    private TimeSpan? FindSlowSyncTime()
+    {
+        if (world.Leader is not { SyncTime: null, Replica.Raft: { Format: < FormatVersions.FitnessReports } raft })
+        {
+            return world.Leader?.SyncTime;
+        }
+
+        var syncTimes = raft.Followers
+            .Where(follower => follower.IsVoter && raft.IsActive(follower.Peer))
+            .Select(follower => world.GetMachine(follower.Peer.Id).SyncTime)
+            .Order();
+        var requiredCount = Math.Max(raft.LatestSettings!.WriteQuorum, raft.Quorums.Commit);
+        return syncTimes.ElementAtOrDefault(requiredCount - 1);
     }
 }

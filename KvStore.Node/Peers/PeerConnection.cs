@@ -39,6 +39,7 @@ internal sealed class PeerConnection(
     private long _lastSentAt = time.GetTimestamp();
     private long _lastLargeWriteAt;
     private long _peerTerm;
+    private long _firstPeerTerm;
     private long _lastReceivedAt = time.GetTimestamp();
     private long _lastLoopMessageAt = time.GetTimestamp(); // Not counting what is sent for a loop that is held up.
 
@@ -53,6 +54,9 @@ internal sealed class PeerConnection(
 
     /// <summary>Returns the notice for the peer once there is one. Null if the peer needs none, or has it.</summary>
     public Func<ClusterNotice?>? FindNotice { get; set; }
+
+    /// <summary>The first term in which this node could still become leader when the connection was opened.</summary>
+    public long NextLeaderTerm { get; init; }
 
     /// <summary>The timestamp at which the peer last sent anything, including a keep-alive. Thread-safe.</summary>
     public long LastReceivedAt => Volatile.Read(ref _lastReceivedAt);
@@ -183,6 +187,10 @@ internal sealed class PeerConnection(
         }
     }
 
+    /// <summary>Returns whether the connection was opened before a term of this leader had ended.</summary>
+    public bool DatesFromTerm(long term) =>
+        term >= NextLeaderTerm || (Volatile.Read(ref _firstPeerTerm) is > 0 and var first && first <= term);
+
     /// <summary>Receives messages until the connection is closed or aborted.</summary>
     /// <exception cref="InvalidDataException">The peer sent a malformed message.</exception>
     public async Task ReadAsync(CancellationToken cancellationToken)
@@ -202,6 +210,10 @@ internal sealed class PeerConnection(
                     {
                         Volatile.Write(ref _lastLoopMessageAt, _lastReceivedAt);
                         Volatile.Write(ref _peerTerm, Math.Max(_peerTerm, message.Term));
+                        if (_firstPeerTerm == 0)
+                        {
+                            Volatile.Write(ref _firstPeerTerm, message.Term);
+                        }
                     }
 
                     if (message is PublicationFragment fragment)

@@ -65,8 +65,10 @@ internal sealed class PeerConnectionManager(
     /// <summary>Exchanges messages over an upgraded connection, inbound or outbound, until it closes.</summary>
     public async Task RunAsync(RemoteNode peer, ConnectionSlot.Claim claim, Handshake handshake, IDuplexPipe pipe)
     {
+        var status = nodeStatus.Current;
         var connection = new PeerConnection(pipe, OnMessage, WakeLoop, time)
         {
+            NextLeaderTerm = status.IsLeader ? status.Term + 1 : status.Term,
             HasSubscribers = relay.HasSubscribers,
             IsForeign = () => handshaker.ValidateCluster(handshake, peer.Id) is not null,
             FindNotice = handshake.CommitIndex == 0 ? FindNotice : null,
@@ -99,7 +101,7 @@ internal sealed class PeerConnectionManager(
             {
                 Receive(peer, source, message);
             }
-            else if (peer.IsMember)
+            else if (peer.IsMember && !MayOvertakeOwnMessages(source))
             {
                 relay.Receive(publication);
             }
@@ -147,6 +149,10 @@ internal sealed class PeerConnectionManager(
             Interlocked.Exchange(ref _disconnected, next).SetResult();
         }
     }
+
+    // A leader that reconnects after a freeze still delivers its own, earlier messages until it has stepped down.
+    private bool MayOvertakeOwnMessages(PeerConnection source) =>
+        nodeStatus.Current is { IsLeader: true } status && !source.DatesFromTerm(status.Term);
 
     // A message from a connection that has been replaced is dropped.
     private void Receive(RemoteNode peer, PeerConnection connection, Message message)

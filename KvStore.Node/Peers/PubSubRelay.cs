@@ -36,12 +36,21 @@ internal sealed class PubSubRelay(
     /// <summary>Records added or removed subscriptions, before they are confirmed. Thread-safe.</summary>
     public void AdjustSubscriptionCount(int delta) => Interlocked.Add(ref _subscriptionCount, delta);
 
+    /// <summary>Returns whether another node is known to have ended this node's term without a transfer.</summary>
+    public bool WasDeposedAfter(long? leaderTerm) =>
+        node.Current is { LeaderChange: { } change } status && status.Term > leaderTerm && change.IsUnplanned();
+
     /// <summary>Sends a message to all peers. Thread-safe; the messages of one thread arrive in order.</summary>
-    public void Send(Publication publication)
+    /// <param name="leaderTerm">
+    /// For a client of the primary endpoint, the term in which this node has served it. A frozen leader can get to its
+    /// message after the client has published more on the next. The peers close their connections to such a leader
+    /// (<see cref="PeerNetwork.CheckConnections"/>), so the message must not use one that has been opened since.
+    /// </param>
+    public void Send(Publication publication, long? leaderTerm = null)
     {
         if (node.CatchUp.HasCaughtUp)
         {
-            _outgoing.Add(publication);
+            _outgoing.Add(publication, leaderTerm);
         }
     }
 
@@ -78,11 +87,14 @@ internal sealed class PubSubRelay(
     public void Dispose() => _outgoing.Dispose();
 
     // Runs on the loop. The publishers have encoded the messages already, so the loop only copies one buffer per peer.
-    private static void Broadcast(PeerDirectory peers, ReadOnlyMemory<byte> publications)
+    private static void Broadcast(PeerDirectory peers, (ReadOnlyMemory<byte> Frames, long? LeaderTerm) batch)
     {
         foreach (var peer in peers.Members)
         {
-            peer.Connection?.Publish(publications);
+            if (batch.LeaderTerm is not { } term || peer.Connection?.DatesFromTerm(term) == true)
+            {
+                peer.Connection?.Publish(batch.Frames);
+            }
         }
     }
 }

@@ -27,6 +27,7 @@ internal sealed class PublicationBatcher : IDisposable
     private readonly ITimer _lingerTimer;
     private ArrayBufferWriter<byte> _batch = new();
     private int _largeBytes; // The large messages in the batch have a limit of their own.
+    private long? _leaderTerm; // The earliest of the batch's messages.
     private bool _isLingering;
 
     // These describe the current batch or, while that is empty, the previous one.
@@ -44,7 +45,8 @@ internal sealed class PublicationBatcher : IDisposable
     }
 
     /// <summary>Adds a message to the current batch, or drops it if the batch is full.</summary>
-    public void Add(Publication publication)
+    /// <param name="leaderTerm">See <see cref="PubSubRelay.Send"/>.</param>
+    public void Add(Publication publication, long? leaderTerm = null)
     {
         lock (_gate)
         {
@@ -63,6 +65,11 @@ internal sealed class PublicationBatcher : IDisposable
                 _batch.GetSpan(publication.SizeInBytes + MaxLingeringBytes); // Grows the buffer in one step.
             }
 
+            if (_leaderTerm is null || leaderTerm < _leaderTerm)
+            {
+                _leaderTerm = leaderTerm;
+            }
+
             var isFirst = _batch.WrittenCount == 0;
             MessageCodec.Write(new PublicationMessage(publication), _batch);
             if (isFirst)
@@ -78,15 +85,16 @@ internal sealed class PublicationBatcher : IDisposable
         }
     }
 
-    /// <summary>Removes the current batch, and returns its frames.</summary>
-    public ReadOnlyMemory<byte> Dequeue()
+    /// <summary>Removes the current batch, and returns its frames and their earliest leader term.</summary>
+    public (ReadOnlyMemory<byte> Frames, long? LeaderTerm) Dequeue()
     {
         lock (_gate)
         {
-            var frames = _batch.WrittenMemory;
+            var batch = (_batch.WrittenMemory, _leaderTerm);
             _batch = new ArrayBufferWriter<byte>();
             _largeBytes = 0;
-            return frames;
+            _leaderTerm = null;
+            return batch;
         }
     }
 

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Threading.Channels;
 using KvStore.Client;
 using KvStore.Resp;
@@ -15,6 +16,7 @@ internal sealed class MessageForwarder(ShardRouter router, ShardClient client) :
     private const int MaxQueuedBytes = 32 << 20;
 
     private readonly ConcurrentDictionary<string, Outbox> _outboxes = [];
+    private readonly ConcurrentDictionary<string, StrongBox<long>> _latestTerms = []; // By the sender's cluster ID.
     private readonly Channel<Outbox> _added = Channel.CreateUnbounded<Outbox>();
 
     /// <summary>How many messages may have missed a shard, counted once for each. Thread-safe.</summary>
@@ -39,13 +41,35 @@ internal sealed class MessageForwarder(ShardRouter router, ShardClient client) :
     }
 
     /// <summary>Queues a message for all other shards, unless it is for a shard channel. Thread-safe.</summary>
-    public void Forward(Publication publication)
+    /// <param name="leaderTerm">See <see cref="Peers.PubSubRelay.Send"/>.</param>
+    public void Forward(Publication publication, long? leaderTerm)
     {
         foreach (var shard in publication.Kind == PublicationKind.Plain ? router.Addresses : [])
         {
             if (shard.Name != router.Options.Name)
             {
-                GetOutbox(shard.Name).Add(publication);
+                GetOutbox(shard.Name).Add(publication, leaderTerm);
+            }
+        }
+    }
+
+    /// <summary>Delivers another shard's messages, unless a later leader of it has sent some. Thread-safe.</summary>
+    /// <param name="leaderTerm">Null for the messages of other clients than those of the primary endpoint.</param>
+    public void DeliverInOrder(string? clusterId, long? leaderTerm, Action deliver)
+    {
+        if (clusterId is null || leaderTerm is not { } term)
+        {
+            deliver();
+            return;
+        }
+
+        var latest = _latestTerms.GetOrAdd(clusterId, static _ => new StrongBox<long>());
+        lock (latest)
+        {
+            if (term >= latest.Value)
+            {
+                latest.Value = term;
+                deliver();
             }
         }
     }
@@ -97,7 +121,7 @@ internal sealed class MessageForwarder(ShardRouter router, ShardClient client) :
     {
         while (await outbox.WaitAsync(stoppingToken))
         {
-            var (body, count) = outbox.DequeueBatch();
+            var (body, count, leaderTerm) = outbox.DequeueBatch();
             if (!router.IsMember(outbox.Shard))
             {
                 continue;
@@ -112,7 +136,8 @@ internal sealed class MessageForwarder(ShardRouter router, ShardClient client) :
 
             try
             {
-                await client.PublishAsync(address!.PeerUrl, map.Id, map.Self, map.ClusterId, body, stoppingToken);
+                await client.PublishAsync(
+                    address!.PeerUrl, map.Id, map.Self, map.ClusterId, leaderTerm, body, stoppingToken);
             }
             catch (NodeException)
             {
@@ -123,8 +148,8 @@ internal sealed class MessageForwarder(ShardRouter router, ShardClient client) :
 
     private sealed class Outbox(string shard)
     {
-        private readonly Channel<Publication> _queue =
-            Channel.CreateUnbounded<Publication>(new() { SingleReader = true });
+        private readonly Channel<(Publication Message, long? LeaderTerm)> _queue =
+            Channel.CreateUnbounded<(Publication, long?)>(new() { SingleReader = true });
 
         private long _queuedBytes;
         private long _droppedCount;
@@ -135,10 +160,11 @@ internal sealed class MessageForwarder(ShardRouter router, ShardClient client) :
 
         public void OnDropped(int count) => Interlocked.Add(ref _droppedCount, count);
 
-        public void Add(Publication publication)
+        public void Add(Publication publication, long? leaderTerm)
         {
             var bytes = publication.SizeInBytes;
-            if (Interlocked.Add(ref _queuedBytes, bytes) > MaxQueuedBytes || !_queue.Writer.TryWrite(publication))
+            if (Interlocked.Add(ref _queuedBytes, bytes) > MaxQueuedBytes
+                || !_queue.Writer.TryWrite((publication, leaderTerm)))
             {
                 Interlocked.Add(ref _queuedBytes, -bytes);
                 OnDropped(1);
@@ -148,13 +174,17 @@ internal sealed class MessageForwarder(ShardRouter router, ShardClient client) :
         public ValueTask<bool> WaitAsync(CancellationToken cancellationToken) =>
             _queue.Reader.WaitToReadAsync(cancellationToken);
 
-        public (ReadOnlyMemory<byte> Body, int Count) DequeueBatch()
+        public (ReadOnlyMemory<byte> Body, int Count, long? LeaderTerm) DequeueBatch()
         {
             var count = 0;
+            long? leaderTerm = null;
             var body = new ArrayBufferWriter<byte>();
-            while (_queue.Reader.TryPeek(out var next)
-                && (count == 0 || body.WrittenCount + next.SizeInBytes <= RequestSlots.MaxPublishBytes))
+            while (_queue.Reader.TryPeek(out var queued)
+                && queued is var (next, term)
+                && (count == 0 || body.WrittenCount + next.SizeInBytes <= RequestSlots.MaxPublishBytes)
+                && (leaderTerm is null || term is null || term == leaderTerm))
             {
+                leaderTerm ??= term;
                 _queue.Reader.TryRead(out _);
                 Interlocked.Add(ref _queuedBytes, -next.SizeInBytes);
                 Write(body, next.Channel.Span);
@@ -162,7 +192,7 @@ internal sealed class MessageForwarder(ShardRouter router, ShardClient client) :
                 count++;
             }
 
-            return (body.WrittenMemory, count);
+            return (body.WrittenMemory, count, leaderTerm);
         }
     }
 }

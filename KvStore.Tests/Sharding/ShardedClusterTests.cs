@@ -1,5 +1,7 @@
 using System.Net;
 using KvStore.Client;
+using KvStore.Node.Sharding;
+using KvStore.Resp;
 using KvStore.Storage;
 using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
@@ -88,6 +90,21 @@ public sealed class ShardedClusterTests(ThreeShards shards) : IClassFixture<Thre
         }
 
         static string Format(string message) => $"*3 $7 message $1 b $3 {message}";
+    }
+
+    [Fact]
+    public async Task A_message_of_an_earlier_leader_does_not_follow_those_of_the_next()
+    {
+        using var subscriber = await Third.Primary.ConnectRedisAsync();
+        await subscriber.ExecuteAsync("SUBSCRIBE ordered");
+        await First.Primary.ExecuteAsync("PUBLISH ordered first");
+        Assert.EndsWith(" first", await subscriber.ReadReplyAsync());
+
+        var late = new Publication(PublicationKind.Plain, "ordered"u8.ToArray(), "late"u8.ToArray());
+        First.Nodes.Leader.Services.GetRequiredService<MessageForwarder>().Forward(late, leaderTerm: 0);
+        await First.Primary.ExecuteAsync("PUBLISH ordered second");
+
+        Assert.EndsWith(" second", await subscriber.ReadReplyAsync());
     }
 
     [Fact]

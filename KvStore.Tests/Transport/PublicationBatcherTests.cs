@@ -76,7 +76,7 @@ public sealed class PublicationBatcherTests : IDisposable
     {
         Assert.Equal(1, _readyCount);
         _readyCount = 0;
-        var frames = new ReadOnlySequence<byte>(_batcher.Dequeue());
+        var frames = new ReadOnlySequence<byte>(_batcher.Dequeue().Frames);
         var count = 0;
         while (MessageCodec.TryRead(ref frames, out _))
         {

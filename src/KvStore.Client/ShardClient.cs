@@ -41,6 +41,10 @@ public sealed class ShardClient(NodeClient nodes)
     /// <param name="mapId">The sender's <see cref="ShardInfo.MapId"/>. A shard with another one refuses.</param>
     /// <param name="sender">The sender's name. A shard that knows of its removal refuses.</param>
     /// <param name="clusterId">The ID of its replication group. A shard that knows its successor refuses.</param>
+    /// <param name="term">
+    /// The term in which its leader has served the publishers, if any. A shard drops the messages once it has received
+    /// some of a later term, because those may be the same publishers' next.
+    /// </param>
     /// <param name="messages">Each channel and its message, both after a 32-bit big-endian length.</param>
     /// <param name="cancellationToken">Cancels the request.</param>
     public Task PublishAsync(
@@ -48,11 +52,13 @@ public sealed class ShardClient(NodeClient nodes)
         string mapId,
         string sender,
         string clusterId,
+        long? term,
         ReadOnlyMemory<byte> messages,
         CancellationToken cancellationToken)
     {
         var query = $"map_id={Uri.EscapeDataString(mapId)}&sender={Uri.EscapeDataString(sender)}"
-            + $"&cluster_id={Uri.EscapeDataString(clusterId)}";
+            + $"&cluster_id={Uri.EscapeDataString(clusterId)}"
+            + (term is null ? "" : $"&term={term}");
         var request = nodes.Post(leader, $"/admin/shard/messages?{query}");
         request.Content = new ReadOnlyMemoryContent(messages);
         return SendAsync(request, cancellationToken);

@@ -53,6 +53,9 @@ internal sealed class RelayedSession(
     /// <inheritdoc cref="RelayHandshake.Reader"/>
     public RelayReader? Reader { get; } = handshake.Reader;
 
+    /// <summary>The term of the leader that serves the session; null for a reader.</summary>
+    public long? LeaderTerm => Reader is null ? handshake.Attempt.Term : null;
+
     /// <summary>Whether a reader's tracking was restored with the target that its next request asks for.</summary>
     public bool HasReplacedRedirect { get; set; }
 

@@ -209,7 +209,7 @@ internal sealed class ReplyQueue(
     private void Write(in Reply reply, bool isSuppressed, long position, Command? call)
     {
         var publishes = reply.Publications is not null && _relay?.CanPublish(position) != false;
-        var finalReply = publishes ? broker.Publish(reply) : reply;
+        var finalReply = publishes ? broker.Publish(reply, _relay?.LeaderTerm) : reply;
         if (finalReply.Kind == ReplyKind.Error)
         {
             statistics.RecordError(finalReply, call);

@@ -43,8 +43,8 @@ internal sealed class PubSubBroker(PubSubRelay relay, TimeProvider time)
     private int _killedCount;
     private long _patternOperations; // The sum of GetMaxOperations over the distinct patterns.
 
-    /// <summary>Receives each message that a client of this node publishes. It must not block.</summary>
-    public Action<Publication>? OnPublished { get; set; }
+    /// <summary>Receives each message of this node's clients, and its leader term. It must not block.</summary>
+    public Action<Publication, long?>? OnPublished { get; set; }
 
     /// <summary>Whether any client of this node has subscribed to a keyspace channel or to a pattern.</summary>
     public bool MayHaveKeyspaceSubscribers => Volatile.Read(ref _keyspaceSubscriptionCount) > 0;
@@ -137,22 +137,23 @@ internal sealed class PubSubBroker(PubSubRelay relay, TimeProvider time)
     }
 
     /// <summary>Publishes, on all nodes, the messages that a completed command has attached to its reply.</summary>
+    /// <param name="leaderTerm">See <see cref="PubSubRelay.Send"/>.</param>
     /// <returns>The reply for the client, with every receiver count filled in.</returns>
-    public Reply Publish(in Reply reply)
+    public Reply Publish(in Reply reply, long? leaderTerm = null)
     {
         var receiverCount = 0;
         if (reply.Publications is not null)
         {
-            foreach (var publication in reply.Publications)
+            foreach (var publication in relay.WasDeposedAfter(leaderTerm) ? [] : reply.Publications)
             {
-                OnPublished?.Invoke(publication);
-                receiverCount = Broadcast(publication);
+                OnPublished?.Invoke(publication, leaderTerm);
+                receiverCount = Broadcast(publication, leaderTerm);
             }
 
             // In the reply to EXEC, the reply of each queued command carries its own publications.
             for (var i = 0; i < reply.Items?.Length; i++)
             {
-                reply.Items[i] = Publish(reply.Items[i]);
+                reply.Items[i] = Publish(reply.Items[i], leaderTerm);
             }
         }
 
@@ -161,9 +162,9 @@ internal sealed class PubSubBroker(PubSubRelay relay, TimeProvider time)
 
     /// <summary>Delivers a message to the subscribers on all nodes.</summary>
     /// <returns>The number of receivers on this node.</returns>
-    public int Broadcast(Publication publication)
+    public int Broadcast(Publication publication, long? leaderTerm = null)
     {
-        relay.Send(publication);
+        relay.Send(publication, leaderTerm);
         return DeliverLocally(publication);
     }
 

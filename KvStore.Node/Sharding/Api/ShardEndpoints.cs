@@ -127,7 +127,9 @@ internal static class ShardEndpoints
         [FromQuery(Name = "map_id")] string? mapId,
         string? sender,
         [FromQuery(Name = "cluster_id")] string? clusterId,
+        long? term,
         ShardRouter router,
+        MessageForwarder forwarder,
         PubSubBroker broker)
     {
         if (router is not { Membership: ShardMembership.Member, Map: { } map }
@@ -144,7 +146,7 @@ internal static class ShardEndpoints
             return ApiProblem.Unprocessable("The body is not a list of channels and messages.");
         }
 
-        messages.ForEach(message => broker.Broadcast(message));
+        forwarder.DeliverInOrder(clusterId, term, () => messages.ForEach(message => broker.Broadcast(message)));
         return Results.NoContent();
     }
 }

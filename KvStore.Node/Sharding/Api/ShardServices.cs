@@ -101,11 +101,11 @@ internal static class ShardServices
         var catchUp = services.GetRequiredService<NodeStatus>().CatchUp;
 
         // A node that has not caught up may have admitted clients that the cluster has since locked out.
-        services.GetRequiredService<PubSubBroker>().OnPublished = publication =>
+        services.GetRequiredService<PubSubBroker>().OnPublished = (publication, leaderTerm) =>
         {
             if (catchUp.HasCaughtUp)
             {
-                forwarder.Forward(publication);
+                forwarder.Forward(publication, leaderTerm);
             }
         };
         var meter = services.GetRequiredService<NodeMetrics>().Meter;

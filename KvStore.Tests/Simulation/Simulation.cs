@@ -92,8 +92,17 @@ internal static class Simulation
         var deadline = world.Time.Now + ConvergenceTimeout;
         var extension = TimeSpan.Zero;
         var snapshots = new SnapshotProgress(world);
+        byte[] comparedUpTo = [];
         while (FindDivergence(world) is { } divergence)
         {
+            // A comparison takes a second for each range, so the first one can outlast any fixed time (seed 932453).
+            if (world.Leader?.Replica!.Comparison.Progress is { CompletedPassMs: 0, NextKey: { } nextKey }
+                && nextKey.AsSpan().SequenceCompareTo(comparedUpTo) > 0)
+            {
+                comparedUpTo = nextKey;
+                extension += TimeSpan.FromSeconds(1);
+            }
+
             if (extension < MaxSnapshotAllowance
                 && snapshots.GetReceivers(world.Leader).Exists(peer => extension < GetSnapshotAllowance(world, peer)))
             {

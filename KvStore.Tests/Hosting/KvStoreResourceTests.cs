@@ -105,6 +105,28 @@ public sealed class KvStoreResourceTests
     }
 
     [Fact]
+    public async Task The_dashboard_lists_the_primary_endpoint_and_keeps_the_reader_endpoint_in_the_details()
+    {
+        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        var cluster = builder.AddKvStore("shop").Resource;
+        var primary = cluster.PrimaryEndpoint.Resource;
+        List<ResourceUrlAnnotation> urls =
+        [
+            new() { Url = "redis://localhost:1", Endpoint = cluster.PrimaryEndpoint },
+            new() { Url = "redis://localhost:2", Endpoint = cluster.ReaderEndpoint },
+        ];
+
+        foreach (var annotation in primary.Annotations.OfType<ResourceUrlsCallbackAnnotation>())
+        {
+            await annotation.Callback(new(builder.ExecutionContext, primary, urls));
+        }
+
+        Assert.Equal(
+            [UrlDisplayLocation.SummaryAndDetails, UrlDisplayLocation.DetailsOnly],
+            urls.Select(url => url.DisplayLocation));
+    }
+
+    [Fact]
     public async Task Both_ports_of_the_connection_string_can_be_fixed()
     {
         await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();

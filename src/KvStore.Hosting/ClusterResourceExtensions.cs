@@ -59,6 +59,9 @@ internal static class ClusterResourceExtensions
             .WithArgs("proxy")
             .WithRedisEndpoint(ContainerPrimaryRedisPort)
             .WithRedisEndpoint(ContainerReaderPort, name: "reader", setting: "READER_PORT")
+
+            // The dashboard's list has room for one Redis address, which must be the one that accepts writes.
+            .WithUrlForEndpoint("reader", static url => url.DisplayLocation = UrlDisplayLocation.DetailsOnly)
             .WithIconName("ArrowRouting")
             .WithHttpHealthCheck("/ready");
     }

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Threading.Channels;
 using KvStore.Client;
+using KvStore.Node.Replication;
 using KvStore.Resp;
 
 namespace KvStore.Node.Sharding;
@@ -11,7 +12,7 @@ namespace KvStore.Node.Sharding;
 /// As between the nodes of one shard, delivery is at most once: a failed request is not repeated, and a shard that is
 /// too far behind loses messages. No publisher ever waits.
 /// </remarks>
-internal sealed class MessageForwarder(ShardRouter router, ShardClient client) : BackgroundService
+internal sealed class MessageForwarder(ShardRouter router, ShardClient client, NodeStatus node) : BackgroundService
 {
     private const int MaxQueuedBytes = 32 << 20;
 
@@ -53,24 +54,32 @@ internal sealed class MessageForwarder(ShardRouter router, ShardClient client) :
         }
     }
 
-    /// <summary>Delivers another shard's messages, unless a later leader of it has sent some. Thread-safe.</summary>
+    /// <summary>Delivers another shard's messages, unless their leader is known to be deposed. Thread-safe.</summary>
     /// <param name="leaderTerm">Null for the messages of other clients than those of the primary endpoint.</param>
-    public void DeliverInOrder(string? clusterId, long? leaderTerm, Action deliver)
+    /// <param name="isUnplanned">Whether that term began without a transfer, which deposed the earlier leaders.</param>
+    public bool TryDeliver(string? clusterId, long? leaderTerm, bool isUnplanned, Action deliver)
     {
         if (clusterId is null || leaderTerm is not { } term)
         {
             deliver();
-            return;
+            return true;
         }
 
         var latest = _latestTerms.GetOrAdd(clusterId, static _ => new StrongBox<long>());
         lock (latest)
         {
-            if (term >= latest.Value)
+            if (term < latest.Value)
+            {
+                return false;
+            }
+
+            if (isUnplanned)
             {
                 latest.Value = term;
-                deliver();
             }
+
+            deliver();
+            return true;
         }
     }
 
@@ -136,8 +145,10 @@ internal sealed class MessageForwarder(ShardRouter router, ShardClient client) :
 
             try
             {
+                var status = node.Current;
+                var isUnplanned = status.Term == leaderTerm && status.LeaderChange?.IsUnplanned() == true;
                 await client.PublishAsync(
-                    address!.PeerUrl, map.Id, map.Self, map.ClusterId, leaderTerm, body, stoppingToken);
+                    address!.PeerUrl, map.Id, map.Self, map.ClusterId, leaderTerm, isUnplanned, body, stoppingToken);
             }
             catch (NodeException)
             {

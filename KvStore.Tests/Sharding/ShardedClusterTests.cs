@@ -107,6 +107,18 @@ public sealed class ShardedClusterTests(ThreeShards shards) : IClassFixture<Thre
         Assert.EndsWith(" second", await subscriber.ReadReplyAsync());
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void The_backlog_of_an_earlier_leader_is_refused_only_if_it_was_deposed(bool isUnplanned)
+    {
+        var forwarder = Third.Nodes.Leader.Services.GetRequiredService<MessageForwarder>();
+        var clusterId = $"{Guid.NewGuid()}";
+
+        Assert.True(forwarder.TryDeliver(clusterId, leaderTerm: 2, isUnplanned, () => { }));
+        Assert.Equal(!isUnplanned, forwarder.TryDeliver(clusterId, leaderTerm: 1, isUnplanned: true, () => { }));
+    }
+
     [Fact]
     public async Task A_message_that_could_not_reach_the_other_shards_is_refused()
     {

@@ -128,6 +128,7 @@ internal static class ShardEndpoints
         string? sender,
         [FromQuery(Name = "cluster_id")] string? clusterId,
         long? term,
+        bool? unplanned,
         ShardRouter router,
         MessageForwarder forwarder,
         PubSubBroker broker)
@@ -146,7 +147,10 @@ internal static class ShardEndpoints
             return ApiProblem.Unprocessable("The body is not a list of channels and messages.");
         }
 
-        forwarder.DeliverInOrder(clusterId, term, () => messages.ForEach(message => broker.Broadcast(message)));
-        return Results.NoContent();
+        return forwarder.TryDeliver(clusterId, term, unplanned == true, Deliver)
+            ? Results.NoContent()
+            : new ApiProblem(StatusCodes.Status409Conflict, "The sender's successor has already sent later messages.");
+
+        void Deliver() => messages.ForEach(message => broker.Broadcast(message));
     }
 }

@@ -57,8 +57,7 @@ internal static class ReplicaServices
             provider.GetRequiredService<LoopSignal>(),
             provider.GetRequiredService<NodeThreads>(),
             provider.GetRequiredService<PeerNetwork>().CheckConnections,
-            provider.GetRequiredService<Watchdog>().Loop,
-            GetTime(provider)));
+            provider.GetRequiredService<Watchdog>().Loop));
         services.AddSingleton(provider => new KeepAliveThread(
             provider.GetRequiredService<Replica>(),
             provider.GetRequiredService<LoopSignal>(),

@@ -159,7 +159,7 @@ internal sealed class PeerConnectionManager(
     {
         if (signal.IsInWait && peer.Connection == connection && loop.TryReceiveAtOnce(peer.Id, message))
         {
-            signal.KeepWaiting();
+            signal.KeepWaiting(loop.UntilNextIteration);
             return;
         }
 

@@ -34,6 +34,7 @@ internal sealed class Replica
     private readonly Applier _applier;
     private readonly ReplicaInbox _inbox;
     private Thread? _iteratingThread; // Null between iterations.
+    private TimeSpan _nextDeadline; // Of all but the read indexes, whose timer also moves between iterations.
 
     /// <summary>Restores the replica from the state in a store.</summary>
     /// <param name="alarms">The node's alarms, if they must outlive this replica.</param>
@@ -195,6 +196,9 @@ internal sealed class Replica
 
     /// <summary>Called on the loop whenever this node has become the leader.</summary>
     public Action<LeaderChangeReason>? OnElected { get; set; }
+
+    /// <summary>The time until <see cref="RunIteration"/> is due. <see cref="TryReceiveAtOnce"/> changes it.</summary>
+    public TimeSpan UntilNextIteration => new(Math.Max(0, (Min(_nextDeadline, ReadIndexes.NextTimer) - Now).Ticks));
 
     private TimeSpan Now => Clock.Elapsed;
 
@@ -358,16 +362,17 @@ internal sealed class Replica
             || Raft.IsApplyBehind != _applier.IsBehind;
         if (_inbox.HasPostedActions || hasWaitChanged || (mayPropose && _proposer.HasPending))
         {
+            _nextDeadline = TimeSpan.Zero;
             return TimeSpan.Zero;
         }
 
         var requestDeadline = Min(_scheduler.ExclusiveDeadline, Min(_writes.NextDeadline, _reads.NextDeadline));
         var nextTimer = Min(RaftNode.NextTimer, Min(Comparison.NextTimer, Policies.Fitness.NextTimer));
-        var nextDeadline = Min(Min(nextTimer, ReadIndexes.NextTimer), requestDeadline);
-        var wait = Min(nextDeadline - Now, Min(untilApply, untilStatus));
+        var now = Now;
+        var wait = Min(Min(nextTimer, requestDeadline) - now, Min(untilApply, untilStatus));
         if (mayPropose && _proposer.PostponedUntil is { } postponedUntil)
         {
-            wait = Min(wait, postponedUntil - Now);
+            wait = Min(wait, postponedUntil - now);
         }
 
         if (batchDelay > TimeSpan.Zero)
@@ -375,7 +380,8 @@ internal sealed class Replica
             wait = Min(wait, batchDelay);
         }
 
-        return wait > TimeSpan.Zero ? wait : TimeSpan.Zero;
+        _nextDeadline = now + wait;
+        return UntilNextIteration;
     }
 
     private TimeSpan RunHaltedIteration()

@@ -81,12 +81,26 @@ public sealed class LoopSignalTests
         Assert.Equal(3, events.Count);
     }
 
+    [LinuxFact("epoll")]
+    public async Task An_event_that_needs_no_iteration_can_bring_the_next_one_forward()
+    {
+        var signal = CreateSignal(usesPoller: true);
+        signal.Poller!.Post(new ShorteningEvent(signal));
+
+        await RunOnDedicatedThread(() => signal.Wait(WaitTimeout)).WaitAsync(TestTimeout);
+    }
+
     // Waiting sets Poller.Current for the rest of the thread's life, so it must not happen on the thread pool.
     private static Task RunOnDedicatedThread(Action action) =>
         Task.Factory.StartNew(action, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
 
     private static LoopSignal CreateSignal(bool usesPoller) =>
         new(usesPoller && OperatingSystem.IsLinux() ? new Poller() : null);
+
+    private sealed class ShorteningEvent(LoopSignal signal) : IThreadPoolWorkItem
+    {
+        public void Execute() => signal.KeepWaiting(TimeSpan.FromMilliseconds(1));
+    }
 
     private sealed class HandledEvents(LoopSignal signal, bool lastEventWakes) : IThreadPoolWorkItem
     {
@@ -97,11 +111,11 @@ public sealed class LoopSignalTests
             signal.Poller!.Post(this);
             if (++Count < 3)
             {
-                signal.KeepWaiting();
+                signal.KeepWaiting(WaitTimeout);
             }
             else if (lastEventWakes)
             {
-                signal.KeepWaiting();
+                signal.KeepWaiting(WaitTimeout);
                 signal.Wake();
             }
         }

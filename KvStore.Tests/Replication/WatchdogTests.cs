@@ -38,8 +38,7 @@ public sealed class WatchdogTests : IDisposable
         var health = new StoreHealth(options);
         var replica = new Replica(options, store, health, network, workers, _time, new Random(1), NullLogger.Instance);
         using var watchdog = StartWatchdog(threads);
-        using var loop =
-            new LoopThread("leader", replica, signal, workers, network.CheckConnections, watchdog.Loop, _time);
+        using var loop = new LoopThread("leader", replica, signal, workers, network.CheckConnections, watchdog.Loop);
         using var work = new StuckWork(isBusy);
         disk.OnRead = work.Execute;
         loop.Start();

@@ -15,7 +15,7 @@ internal sealed class LoopSignal(Poller? poller = null)
     private Thread? _loopThread;
     private bool _isWaiting;
     private bool _isWoken;
-    private bool _keepsWaiting;
+    private TimeSpan? _nextTimeout;
 
     /// <summary>The poller on which the loop reads peer sockets; null when the runtime's sockets are used.</summary>
     public Poller? Poller => poller;
@@ -42,36 +42,40 @@ internal sealed class LoopSignal(Poller? poller = null)
     }
 
     /// <summary>Says that a socket's event needs no iteration. Call it only if <see cref="IsInWait"/>.</summary>
-    public void KeepWaiting() => _keepsWaiting = true;
+    /// <param name="timeout">Replaces what is left of the wait's timeout.</param>
+    public void KeepWaiting(TimeSpan timeout) => _nextTimeout = timeout;
 
     /// <summary>Waits for <see cref="Wake"/>, a socket's event or the timeout. Call it on the loop.</summary>
-    public void Wait(TimeSpan timeout)
+    /// <returns>The longest time by which the thread has overslept; zero if it has not.</returns>
+    public TimeSpan Wait(TimeSpan timeout)
     {
         _loopThread = Thread.CurrentThread;
+        _isWaiting = true;
+        var overslept = TimeSpan.Zero;
+        do
+        {
+            _nextTimeout = null;
+            var startedAt = Stopwatch.GetTimestamp();
+            Sleep(timeout);
+            var overrun = Stopwatch.GetElapsedTime(startedAt) - timeout;
+            overslept = overrun > overslept ? overrun : overslept;
+            timeout = _nextTimeout ?? TimeSpan.Zero;
+        }
+        while (!Interlocked.Exchange(ref _isWoken, false) && timeout > TimeSpan.Zero);
+
+        _isWaiting = false;
+        return overslept;
+    }
+
+    private void Sleep(TimeSpan timeout)
+    {
         if (poller is not null)
         {
-            Poll(poller, timeout);
+            poller.Wait(timeout);
             return;
         }
 
         _signaled.Wait((int)Math.Ceiling(timeout.TotalMilliseconds));
         _signaled.Reset(); // The iteration that follows serves any wake-up that this discards.
-    }
-
-    private void Poll(Poller sockets, TimeSpan timeout)
-    {
-        var startedAt = Stopwatch.GetTimestamp();
-        var remaining = timeout;
-        _isWaiting = true;
-        do
-        {
-            _keepsWaiting = false;
-            sockets.Wait(remaining);
-        }
-        while (!Interlocked.Exchange(ref _isWoken, false)
-            && _keepsWaiting
-            && (remaining = timeout - Stopwatch.GetElapsedTime(startedAt)) > TimeSpan.Zero);
-
-        _isWaiting = false;
     }
 }

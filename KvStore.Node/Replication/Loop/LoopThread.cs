@@ -18,8 +18,7 @@ internal sealed class LoopThread(
     LoopSignal signal,
     NodeThreads workers,
     Action<bool, string?, long> checkConnections,
-    WatchedThread watched,
-    TimeProvider time) : IDisposable
+    WatchedThread watched) : IDisposable
 {
     // A wait that overruns its timeout by this much means that the process or the machine was paused.
     private static readonly TimeSpan ProcessPauseThreshold = TimeSpan.FromSeconds(1);
@@ -67,10 +66,7 @@ internal sealed class LoopThread(
             var timeout = TimeSpan.Zero;
             while (!_isStopping)
             {
-                var waitStartedAt = time.GetTimestamp();
-                signal.Wait(timeout);
-                var wasProcessPaused = time.GetElapsedTime(waitStartedAt) > timeout + ProcessPauseThreshold;
-
+                var wasProcessPaused = signal.Wait(timeout) > ProcessPauseThreshold;
                 watched.BeginWork();
                 var unplannedTerm = replica.Status.LeaderChange?.IsUnplanned() == true ? replica.Raft.Term : 0;
                 checkConnections(wasProcessPaused, replica.Raft.LeaderId, unplannedTerm);

@@ -12,6 +12,9 @@ internal sealed class ReplicationLoop(Replica replica)
     // The loop adds a timeout to a timestamp, so it needs a finite one.
     private static readonly TimeSpan NoTimeout = TimeSpan.FromDays(100_000);
 
+    /// <inheritdoc cref="Replica.UntilNextIteration"/>
+    public TimeSpan UntilNextIteration => replica.UntilNextIteration;
+
     /// <inheritdoc cref="Replica.Post"/>
     public void Post(Action<Replica> action) => replica.Post(action);
 

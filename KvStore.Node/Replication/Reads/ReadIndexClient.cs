@@ -168,11 +168,6 @@ internal sealed class ReadIndexClient(
 
         Receive(from, response);
         CompleteReady();
-        if (NextTimer != TimeSpan.MaxValue)
-        {
-            threads.Wake();
-        }
-
         return true;
     }
 

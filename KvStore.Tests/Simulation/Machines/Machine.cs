@@ -463,6 +463,18 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     /// <inheritdoc />
     public void Wake() => WakeAt(world.Time.Now);
 
+    /// <summary>Offers a message to a loop that is waiting, as a socket's event does.</summary>
+    public bool TryReceiveAtOnce(string from, Message message)
+    {
+        if (BusyUntil > world.Time.Now || Replica is not { } replica || !replica.TryReceiveAtOnce(from, message))
+        {
+            return false;
+        }
+
+        WakeAt(world.Time.Now + (replica.UntilNextIteration / (1 + ClockDrift)));
+        return true;
+    }
+
     /// <inheritdoc />
     public string? GetHandshakeError(string peer) => null;
 

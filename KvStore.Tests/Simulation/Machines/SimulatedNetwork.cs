@@ -230,8 +230,7 @@ internal sealed class SimulatedNetwork(World world)
         {
             world.Count(isDuplicate ? "late duplicate" : "message");
             link.DeliveredAt = world.Time.Now;
-            if (receiver.BusyUntil <= world.Time.Now
-                && receiver.Replica?.TryReceiveAtOnce(sender.Name, message) == true)
+            if (receiver.TryReceiveAtOnce(sender.Name, message))
             {
                 world.Count("message handled between steps");
                 return;

@@ -25,6 +25,7 @@ var clientMemory = builder.AddSetting("client-memory-mb", "");
 var traceKeys = builder.AddSetting("trace-keys", "true");
 var kvstore = builder.AddKvStore("kvstore", redisPassword, prefix: "")
     .WithFollowers(builder.Configuration.GetValue("Followers", 5))
+    .WithReadReplicas(builder.Configuration.GetValue("ReadReplicas", 0))
     .WithEnvironment("WRITE_QUORUM", builder.AddSetting("write-quorum", ""))
     .WithEnvironment("MIN_DELAY_MS", builder.AddSetting("min-delay-ms", 0))
     .WithEnvironment("MAX_DELAY_MS", builder.AddSetting("max-delay-ms", 1000))

@@ -84,6 +84,7 @@ internal static class NodeApplication
         admin.MapAdminEndpoints();
         admin.MapDataEndpoints();
         admin.MapMemberEndpoints();
+        admin.MapRecoveryEndpoints();
         admin.MapScrubEndpoints();
         app.UseSharding(admin);
         return app;

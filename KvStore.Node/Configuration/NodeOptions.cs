@@ -19,12 +19,16 @@ internal sealed record NodeOptions : ReplicaOptions
     private const int MinCacheMb = 16;
     private const int MaxCacheMb = 1 << 20;
     private const int MaxDiskMb = 1_000_000_000;
+    private const long MaxSharedWindowBytes = 48 << 20; // A connection drops what does not fit into 64 MiB.
 
     /// <summary><c>NODES</c>: the initial members, including this node; empty if it uses <c>JOIN</c>.</summary>
     public required IReadOnlyList<NodeAddress> Addresses { get; init; }
 
     /// <summary><c>JOIN</c>: the members that a node with an empty store asks to add it.</summary>
     public IReadOnlyList<Uri> JoinUrls { get; init; } = [];
+
+    /// <summary><c>READ_REPLICA</c>: whether the node asks to be added as a read replica, and not as a voter.</summary>
+    public bool JoinsAsReadReplica { get; init; }
 
     /// <summary>
     /// The address at which peers reach this node: its entry in <c>NODES</c>, or else <c>PEER_URL</c>,
@@ -120,6 +124,8 @@ internal sealed record NodeOptions : ReplicaOptions
         var followers = nodes.Count == 0 ? MaxFollowers : nodes.Count - 1;
         var minQuorum = nodes.Count > 1 ? 1 : 0;
         var defaultCacheMb = GetDefaultCacheMb(ContainerMemory.ReadLimitBytes());
+        var cacheBytes = BytesPerMb
+            * GetInteger("CACHE_SIZE_MB", MinCacheMb, MaxCacheMb, defaultCacheMb, "the size of the cache in MiB");
         var sharding = ShardOptions.Read(settings);
         var backup = BackupOptions.Read(settings, sharding?.Name);
         var options = new NodeOptions
@@ -128,6 +134,8 @@ internal sealed record NodeOptions : ReplicaOptions
             Nodes = [.. nodes.Select(node => node.Id)],
             Addresses = nodes,
             JoinUrls = joinUrls,
+            JoinsAsReadReplica = settings.GetString("READ_REPLICA") == "true",
+            Zone = settings.GetZone(),
             Url = configuredUrl?.GetLeftPart(UriPartial.Authority),
             PeerUrl = configuredUrl ?? publicUrl ?? DerivePeerUrl(settings, joinUrls),
             PublicUrl = publicUrl,
@@ -148,8 +156,7 @@ internal sealed record NodeOptions : ReplicaOptions
             MaxCommandTime = TimeSpan.FromMilliseconds(
                 GetInteger("COMMAND_TIMEOUT_MS", 100, MaxDurationMs, 60_000, "how long a command or script may run")),
             DataDirectory = Path.GetFullPath(settings.GetString("DATA_DIR") ?? Path.Combine("data", nodeId)),
-            CacheBytes = BytesPerMb
-                * GetInteger("CACHE_SIZE_MB", MinCacheMb, MaxCacheMb, defaultCacheMb, "the size of the cache in MiB"),
+            CacheBytes = cacheBytes,
             Connections = ConnectionOptions.Read(settings, heapShare: 0.25),
             QuotaBytes = GetBytes("QUOTA_MB", min: 1, "the limit on the stored data in MiB"),
             MinFreeDiskBytes = GetBytes("MIN_FREE_DISK_MB", min: 0, "the disk space that stays free, in MiB"),
@@ -173,7 +180,11 @@ internal sealed record NodeOptions : ReplicaOptions
             Eviction = GetEviction(settings),
             Backup = backup,
             Sharding = sharding,
-            Limits = new RaftLimits { MaxUnarchivedLogBytes = backup?.MaxLogBytes ?? 0 },
+            Limits = new RaftLimits
+            {
+                MaxUnarchivedLogBytes = backup?.MaxLogBytes ?? 0,
+                SharedWindowBytes = Math.Min(cacheBytes / 8, MaxSharedWindowBytes),
+            },
         };
         options.ValidateCombinations(settings);
         ValidateSyntax(settings);
@@ -328,6 +339,11 @@ internal sealed record NodeOptions : ReplicaOptions
             settings.AddError("ALLOW_FLUSH", "true or false: whether Redis clients can delete all keys at once");
         }
 
+        if (settings.GetString("READ_REPLICA") is not (null or "true" or "false"))
+        {
+            settings.AddError("READ_REPLICA", "true or false: whether the node joins as a member that never votes");
+        }
+
         if (settings.GetString("FOLLOWER_READS") is not (null or "stale" or "linearizable"))
         {
             settings.AddError("FOLLOWER_READS", "stale or linearizable: what Redis clients read on a follower's port");
@@ -355,6 +371,19 @@ internal sealed record NodeOptions : ReplicaOptions
             var (name, other) =
                 MinDelayMs > MaxDelayMs ? ("MIN_DELAY_MS", "MAX_DELAY_MS") : ("MAX_DELAY_MS", "WRITE_TIMEOUT_MS");
             settings.AddError(name, $"a smaller value, or a larger {other}. {error}");
+        }
+
+        if (JoinsAsReadReplica && settings.GetString("JOIN") is null)
+        {
+            settings.AddError(
+                "READ_REPLICA",
+                "unset without JOIN, because a cluster starts with voters only. For a read replica, unset NODES, and "
+                + "set JOIN to the URL of a voter");
+        }
+
+        if (JoinsAsReadReplica && PreferredLeader == NodeId)
+        {
+            settings.AddError("PREFERRED_LEADER", "a voter, because a read replica never leads");
         }
 
         // All nodes must have the same secret, so a rolling upgrade cannot replace a short one.

@@ -129,24 +129,30 @@ internal sealed partial class ComparisonCoordinator(
     private void FinishRound(Round round)
     {
         var voters = raft.CommittedMembers
-            .Where(member => member.Role != MemberRole.Learner)
+            .Where(member => member.Role.IsVoting)
             .Select(member => (member.NodeId, member.StoreId))
             .ToList();
         List<HashVote> votes = [.. round.Responses
             .Where(pair => pair.Key == options.NodeId || raft.Peers.Any(peer => peer.Id == pair.Key))
             .Select(pair => new HashVote(
                 pair.Key, voters.Contains((pair.Key, pair.Value.StoreId)), pair.Value.Hash, pair.Value.Lineage ?? []))];
-        var tally = HashTally.Count(votes, voters.Count, memberCount: raft.Peers.Count + 1);
-        foreach (var nodeId in tally.Outvoted)
+
+        // Read replicas decide nothing about the others, so each is judged as if it were the only one.
+        var replicaVotes = votes.FindAll(vote => raft.FindPeer(vote.NodeId)?.Role == MemberRole.ReadReplica);
+        var ownVotes = votes.Except(replicaVotes).ToList();
+        var memberCount = raft.Peers.Count(peer => peer.Role != MemberRole.ReadReplica) + 1;
+        var tally = HashTally.Count(ownVotes, voters.Count, memberCount);
+        var isDisputed = tally.IsDisputed;
+        SendVerdicts(round, tally, tally.Outvoted);
+        foreach (var vote in replicaVotes)
         {
-            Invariant.Check(
-                tally.WitnessCount > tally.Outvoted.Count,
-                $"Durability: {tally.WitnessCount} witnesses cannot outvote {tally.Outvoted.Count} nodes.");
-            sender.Send(nodeId, new HashVerdict(round.Request.Round, tally.MostFrequent!, tally.WitnessCount));
+            var withReplica = HashTally.Count([.. ownVotes, vote], voters.Count, memberCount + 1);
+            isDisputed |= withReplica.IsDisputed;
+            SendVerdicts(round, withReplica, withReplica.Outvoted.Where(nodeId => nodeId == vote.NodeId));
         }
 
         var reached = new ComparisonProgress { StartedPassMs = round.PassMs };
-        if (tally.IsDisputed)
+        if (isDisputed)
         {
             reached = reached with { DisputedPassMs = round.PassMs };
             var hashes = votes.Select(vote => $"{vote.NodeId} has {vote.Hash.Hash} at index {vote.Hash.Index}");
@@ -168,6 +174,17 @@ internal sealed partial class ComparisonCoordinator(
         }
 
         Publish(Known.Merge(reached));
+    }
+
+    private void SendVerdicts(Round round, HashTally tally, IEnumerable<string> nodeIds)
+    {
+        foreach (var nodeId in nodeIds)
+        {
+            Invariant.Check(
+                tally.WitnessCount > tally.Outvoted.Count,
+                $"Durability: {tally.WitnessCount} witnesses cannot outvote {tally.Outvoted.Count} nodes.");
+            sender.Send(nodeId, new HashVerdict(round.Request.Round, tally.MostFrequent!, tally.WitnessCount));
+        }
     }
 
     private void Publish(ComparisonProgress reached) => sender.Broadcast(new ProgressReport(reached));

@@ -5,8 +5,8 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace KvStore.Node.Integrity;
 
 /// <summary>
-/// Opens a node's store, and decides when to close it and start a new replica in the same process: when a
-/// full disk has room again, and to replace a damaged store (Rule 20 in docs/replication.md).
+/// Opens a node's store, and decides when to close it and start a new replica in the same process: when a full
+/// disk has room again, to replace a damaged store, and to recover a cluster (Rules 20 and 26 in docs/replication.md).
 /// </summary>
 /// <remarks>
 /// To the protocol, reopening is a crash and a restart. The class has no thread and its clock is injected, so the
@@ -35,10 +35,14 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
     private long _openedAt;
     private TimeSpan _reopenDelay; // Counted from _openedAt.
     private long _rebuildCount;
+    private ClusterRecovery? _recovery;
     private bool _hasReachedRebuildLimit; // Lasts until the process ends, however often the store is reopened.
 
     /// <summary>The number of damaged stores that this process has set aside. Thread-safe.</summary>
     public long RebuildCount => Volatile.Read(ref _rebuildCount);
+
+    /// <summary>Has the store reopened as part of a new cluster. Thread-safe.</summary>
+    public void RequestRecovery(ClusterRecovery recovery) => Volatile.Write(ref _recovery, recovery);
 
     /// <summary>
     /// Opens the store and creates a replica on it. If the store is too damaged or the disk too full for that, the
@@ -64,6 +68,11 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
                 SetAside();
                 damage = null;
                 previous = null;
+            }
+
+            if (Interlocked.Exchange(ref _recovery, null) is { } recovery)
+            {
+                Recover(recovery, options.NodeId, random);
             }
 
             // Damage that has halted even a replica that was prepared for it would halt the next one as well.
@@ -121,7 +130,7 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
         var uptime = time.GetElapsedTime(_openedAt);
         return health.Failure switch
         {
-            _ when health.MayRebuild => true,
+            _ when health.MayRebuild || Volatile.Read(ref _recovery) is not null => true,
             DiskFullException => uptime >= _reopenDelay && directory.HasRoom(),
             CorruptionException => uptime >= _reopenDelay,
             _ => _state == StoreState.Placeholder && uptime >= PlaceholderPeriod,
@@ -135,6 +144,22 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
 
     [LoggerMessage(4201, LogLevel.Warning, "Deleted the damaged store that was set aside, because disk space is short")]
     private static partial void LogSetAsideDeleted(ILogger logger);
+
+    [LoggerMessage(4202, LogLevel.Warning,
+        "Left cluster {OldClusterId} at index {Index} for the new cluster {NewClusterId}, which keeps the log of "
+        + "{SourceId}")]
+    private static partial void LogRecovered(
+        ILogger logger, string oldClusterId, long index, string newClusterId, string sourceId);
+
+    private void Recover(ClusterRecovery recovery, string nodeId, Random random)
+    {
+        using var store = directory.Open(isDamaged: false);
+        if (store.Log.HardState.ClusterId == recovery.OldClusterId) // The request may have been repeated.
+        {
+            store.Recover(recovery, nodeId, time.GetUtcNow().ToUnixTimeMilliseconds(), random);
+            LogRecovered(_log, recovery.OldClusterId, store.Bounds.LastIndex, recovery.NewClusterId, recovery.SourceId);
+        }
+    }
 
     private void SetAside()
     {

@@ -12,6 +12,7 @@ internal sealed record Handshake
     private const string SequenceHeader = "KvStore-Sequence";
     private const string ClusterHeader = "KvStore-Cluster";
     private const string ShardHeader = "KvStore-Shard";
+    private const string ZoneHeader = "KvStore-Zone";
     private const string CommitHeader = "KvStore-Commit";
     private const string UrlHeader = "KvStore-Url";
     private const string RedisHeader = "KvStore-Redis";
@@ -41,6 +42,9 @@ internal sealed record Handshake
 
     /// <summary>The sender's <c>SHARD</c>; null if it has none.</summary>
     public string? Shard { get; init; }
+
+    /// <summary>The sender's <c>ZONE</c>; null if it has none.</summary>
+    public string? Zone { get; init; }
 
     /// <summary>The sender's commit index.</summary>
     public long CommitIndex { get; init; }
@@ -79,6 +83,7 @@ internal sealed record Handshake
             Sequence = GetNumber<long>(SequenceHeader),
             ClusterId = getHeader(ClusterHeader),
             Shard = getHeader(ShardHeader) is { } shard && NodeAddress.IsValidId(shard) ? shard : null,
+            Zone = getHeader(ZoneHeader) is { } zone && NodeAddress.IsValidId(zone) ? zone : null,
             CommitIndex = GetNumber<long>(CommitHeader),
             PublicUrl = GetUrl(UrlHeader, "http", "https"),
             RedisUrl = GetUrl(RedisHeader, "redis"),
@@ -116,6 +121,7 @@ internal sealed record Handshake
             (SequenceHeader, $"{Sequence}"),
             (ClusterHeader, ClusterId),
             (ShardHeader, Shard),
+            (ZoneHeader, Zone),
             (CommitHeader, $"{CommitIndex}"),
             (UrlHeader, PublicUrl),
             (RedisHeader, RedisUrl),

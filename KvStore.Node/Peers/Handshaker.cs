@@ -29,6 +29,7 @@ internal sealed class Handshaker(
             Sequence = Interlocked.Increment(ref _sequence),
             ClusterId = status.ClusterId,
             Shard = options.Sharding?.Name,
+            Zone = options.Zone,
             CommitIndex = status.CommitIndex,
             PublicUrl = addresses.GetPublicUrl(),
             RedisUrl = addresses.RedisUrl,

@@ -116,7 +116,10 @@ internal sealed partial class JoinService(
     {
         try
         {
-            await _client.AddMemberAsync(url, new MemberBody(options.NodeId, OwnUrl), stoppingToken);
+            var member = new MemberBody(options.NodeId, OwnUrl);
+            await (options.JoinsAsReadReplica
+                ? _client.AddReadReplicaAsync(url, member, stoppingToken)
+                : _client.AddMemberAsync(url, member, stoppingToken));
             return null;
         }
         catch (NodeException e)

@@ -136,7 +136,7 @@ internal sealed class PeerConnectionManager(
 
         peer.Connection = connection;
         peer.WasConnected = true;
-        replica.SetConnected(peer.Id, true, peer.Format, peer.ConfiguredUrl);
+        replica.SetConnected(peer.Id, true, peer.Format, peer.ConfiguredUrl, peer.Zone);
     }
 
     private void Unregister(Replica replica, RemoteNode peer, PeerConnection connection)

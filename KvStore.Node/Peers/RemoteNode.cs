@@ -42,6 +42,9 @@ internal sealed class RemoteNode(string id, string ownId, TimeProvider time)
     /// <summary>The address that the node's own settings give it; null if they give none.</summary>
     public string? ConfiguredUrl { get; private set; }
 
+    /// <inheritdoc cref="Handshake.Zone"/>
+    public string? Zone { get; private set; }
+
     /// <summary>Why the last attempt to connect failed, in either direction; null if none has failed.</summary>
     public string? ConnectionError => CurrentFailure?.Message;
 
@@ -74,6 +77,7 @@ internal sealed class RemoteNode(string id, string ownId, TimeProvider time)
         _publicUrl = handshake.PublicUrl ?? _publicUrl;
         RedisUrl = Uri.TryCreate(handshake.RedisUrl, UriKind.Absolute, out var url) ? url : null;
         ConfiguredUrl = handshake.ConfiguredUrl?.GetLeftPart(UriPartial.Authority);
+        Zone = handshake.Zone;
         _dialFailure = null;
         _refusal = null;
     }

@@ -1,3 +1,4 @@
+using KvStore.Client;
 using KvStore.Node.Runtime;
 using KvStore.Storage;
 
@@ -35,12 +36,22 @@ internal sealed class MessageSender(
         }
     }
 
-    /// <summary>Releases the snapshots that the Raft core is no longer sending.</summary>
-    public void CloseFinishedSnapshots()
+    /// <summary>Returns how far the snapshot for a peer has come; null if there is none.</summary>
+    public SnapshotProgressInfo? GetSnapshotProgress(string peerId) =>
+        _snapshotSenders.GetValueOrDefault(peerId)?.Progress is var (received, estimated)
+            ? new SnapshotProgressInfo(received, estimated)
+            : null;
+
+    /// <summary>Releases the snapshots and the chunks that the Raft core will not ask for again.</summary>
+    public void ReleaseSnapshots()
     {
-        foreach (var peerId in _snapshotSenders.Keys) // A dictionary allows removals while it is enumerated.
+        foreach (var (peerId, sender) in _snapshotSenders) // A dictionary allows removals while it is enumerated.
         {
-            if (raft.FindPeer(peerId)?.SnapshotIndex is not > 0)
+            if (raft.FindPeer(peerId)?.Snapshot is { } snapshot)
+            {
+                sender.Confirm(snapshot.ReceivedChunkCount);
+            }
+            else
             {
                 CloseSnapshot(peerId);
             }
@@ -73,7 +84,8 @@ internal sealed class MessageSender(
         {
             CloseSnapshot(to);
             var reader = store.OpenSnapshot(limits.MaxMessageBytes, limits.MaxEntryBytes);
-            _snapshotSenders[to] = new SnapshotSender(reader, runOnWorker, chunk => network.Send(to, chunk));
+            var bytes = store.State.GetTotals([.. Enumerable.Range(0, DatabaseCatalog.DatabaseCount)]).SizeBytes;
+            _snapshotSenders[to] = new SnapshotSender(reader, bytes, runOnWorker, chunk => network.Send(to, chunk));
         }
 
         _snapshotSenders[to].Send(request);

@@ -19,6 +19,7 @@ internal static partial class RaftEventLog
                 () => LeadershipTransferFailed(logger, e.PeerId, e.Term, e.Change.Description),
             RaftEvent.LearnerAdded e => () => LearnerAdded(logger, e.PeerId, e.Url, e.Index),
             RaftEvent.JointConfigurationEntered e => () => JointConfigurationEntered(logger, e.PeerId, e.Role, e.Index),
+            RaftEvent.ReadReplicaAdded e => () => ReadReplicaAdded(logger, e.PeerId, e.Index),
             RaftEvent.MemberAdded e => () => MemberAdded(logger, e.PeerId, e.Index),
             RaftEvent.MemberRemoved e => () => MemberRemoved(logger, e.PeerId, e.Index),
             RaftEvent.RemovedFromCluster e => () => RemovedFromCluster(logger, e.Index),
@@ -27,6 +28,7 @@ internal static partial class RaftEventLog
             RaftEvent.LogTruncated e => () => LogTruncated(logger, e.LastIndex, e.PeerId),
             RaftEvent.LogFetchStarted e => () => LogFetchStarted(logger, e.LastIndex, e.PeerId),
             RaftEvent.SnapshotSendStarted e => () => SnapshotSendStarted(logger, e.Index, e.PeerId),
+            RaftEvent.SnapshotSendResumed e => () => SnapshotSendResumed(logger, e.Index, e.PeerId, e.ChunkCount),
             RaftEvent.SnapshotInstalled e => () => SnapshotInstalled(logger, e.Index, e.PeerId),
             RaftEvent.CommittedEntriesMissing e => () => CommittedEntriesMissing(logger, e.PeerId, e.CommitIndex),
             RaftEvent.ClusterBootstrapped e => () => ClusterBootstrapped(logger, e.Index),
@@ -73,6 +75,10 @@ internal static partial class RaftEventLog
         "Sending a snapshot at index {Index} to {PeerId}, which is too far behind to catch up from the log.")]
     private static partial void SnapshotSendStarted(ILogger logger, long index, string peerId);
 
+    [LoggerMessage(
+        1025, LogLevel.Information, "Resuming the snapshot at index {Index} to {PeerId} after {ChunkCount} chunks.")]
+    private static partial void SnapshotSendResumed(ILogger logger, long index, string peerId, int chunkCount);
+
     [LoggerMessage(1023, LogLevel.Information, "Installed a snapshot at index {Index} from {PeerId}.")]
     private static partial void SnapshotInstalled(ILogger logger, long index, string peerId);
 
@@ -84,7 +90,7 @@ internal static partial class RaftEventLog
     [LoggerMessage(1040, LogLevel.Information, "Bootstrapping a new cluster at index {Index}.")]
     private static partial void ClusterBootstrapped(ILogger logger, long index);
 
-    [LoggerMessage(1041, LogLevel.Information, "Learner {PeerId} has caught up. Listing its store at index {Index}.")]
+    [LoggerMessage(1041, LogLevel.Information, "{PeerId} has caught up. Listing its store at index {Index}.")]
     private static partial void LearnerPromoted(ILogger logger, string peerId, long index);
 
     [LoggerMessage(1042, LogLevel.Warning,
@@ -123,6 +129,9 @@ internal static partial class RaftEventLog
 
     [LoggerMessage(1050, LogLevel.Information, "{PeerId} is a voter as of index {Index}.")]
     private static partial void MemberAdded(ILogger logger, string peerId, long index);
+
+    [LoggerMessage(1054, LogLevel.Information, "{PeerId} is a read replica as of index {Index}.")]
+    private static partial void ReadReplicaAdded(ILogger logger, string peerId, long index);
 
     [LoggerMessage(1051, LogLevel.Information, "{PeerId} is no longer a member as of index {Index}.")]
     private static partial void MemberRemoved(ILogger logger, string peerId, long index);

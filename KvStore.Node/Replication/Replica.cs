@@ -83,7 +83,9 @@ internal sealed class Replica
             options, store, Raft, Clock, network, _inbox.RunOnWorker, health, Alarms, log);
         Membership = new MembershipPublisher(options.NodeId, Raft, network);
         CatchUp = new CatchUpTracker(Raft);
-        StatusPublisher = new StatusPublisher(options, store, Raft, Membership, network, Clock, time, log);
+        Sender = new MessageSender(options.Limits, store, Raft, Statistics, network, _inbox.RunOnWorker);
+        var diagnosis = new ClusterDiagnosis(Raft, network, Sender.GetSnapshotProgress);
+        StatusPublisher = new StatusPublisher(options, store, Raft, Membership, diagnosis, Clock, time, log);
         Reads = new ReadCoordinator(store, Raft, _reads, StatusPublisher, Clock, threads);
         ReadIndexServer = new ReadIndexServer(RaftNode, store.State, _reads, Reads, _scheduler, network, Clock);
         ReadIndexes = new ReadIndexClient(options, RaftNode, ReadIndexServer, network, threads, Clock, random);
@@ -91,7 +93,6 @@ internal sealed class Replica
             store.State, Reads, ReadIndexes, runner, _scheduler, Clock, action => Post(_ => action()));
         Views = new StoreViews(options.NodeId, store, Raft, Clock, health);
         LogWriter = new LogWriter(store, _writes, Statistics, Comparison.Hasher, Clock, time);
-        Sender = new MessageSender(options.Limits, store, Raft, Statistics, network, _inbox.RunOnWorker);
         _applier = new Applier(
             options, store.State, RaftNode, Policies.Disk, Comparison.Hasher, Clock, random, _inbox.RunOnWorker);
         Tick();
@@ -121,7 +122,7 @@ internal sealed class Replica
     /// <summary>
     /// Why the node lacks the cluster's data, as a message for clients; null if it has it. While there is a reason, the
     /// node can neither answer a read nor authenticate a user. Once gone, a reason returns only if the node is removed
-    /// from the cluster. Thread-safe.
+    /// from the cluster, or has yet to join a recovered one. Thread-safe.
     /// </summary>
     public string? Unavailability => Health.Unavailability ?? Membership.Problem;
 
@@ -242,10 +243,10 @@ internal sealed class Replica
     }
 
     /// <inheritdoc cref="RaftNode.SetConnected"/>
-    public void SetConnected(string peer, bool isConnected, int? format = null, string? url = null)
+    public void SetConnected(string peer, bool isConnected, int? format = null, string? url = null, string? zone = null)
     {
         CheckOnLoop();
-        _inbox.AddConnectionChange(peer, isConnected, format, url);
+        _inbox.AddConnectionChange(peer, isConnected, format, url, zone);
     }
 
     /// <summary>Processes all pending input with at most one fsync, and sends the messages and results.</summary>
@@ -491,7 +492,7 @@ internal sealed class Replica
         CatchUp.Update();
         Failovers.Update();
         PublishMembers();
-        Sender.CloseFinishedSnapshots();
+        Sender.ReleaseSnapshots();
     }
 
     private void ReportEvents(ReadOnlyList<RaftEvent> events)
@@ -541,7 +542,7 @@ internal sealed class Replica
     {
         if (Membership.Publish())
         {
-            var voters = Raft.PeerMembers.Where(peer => peer.Role != MemberRole.Learner);
+            var voters = Raft.PeerMembers.Where(peer => peer.Role.IsVoting);
             Statistics.Followers = [.. voters.Select(peer => peer.NodeId)];
             StatusPublisher.Refresh();
         }

@@ -68,18 +68,18 @@ internal sealed class ReplicaInbox(INodeThreads threads, StoreHealth health, Clu
 
     public void AddMessage(string from, Message message) => _raftInputs.Add(new RaftInput(from, message));
 
-    public void AddConnectionChange(string peer, bool isConnected, int? format, string? url) =>
-        _raftInputs.Add(new RaftInput(peer, Message: null, isConnected, format, url));
+    public void AddConnectionChange(string peer, bool isConnected, int? format, string? url, string? zone) =>
+        _raftInputs.Add(new RaftInput(peer, Message: null, isConnected, format, url, zone));
 
     /// <summary>Delivers the messages and the changes of connections, in the order of their arrival.</summary>
     public void DeliverMessages(Replica replica)
     {
-        foreach (var (peer, message, isConnected, format, url) in _raftInputs)
+        foreach (var (peer, message, isConnected, format, url, zone) in _raftInputs)
         {
             switch (message)
             {
                 case null:
-                    replica.RaftNode.SetConnected(peer, isConnected, format, url);
+                    replica.RaftNode.SetConnected(peer, isConnected, format, url, zone);
                     break;
                 case ReadIndexRequest request:
                     replica.ReadIndexServer.Receive(peer, request);
@@ -106,5 +106,10 @@ internal sealed class ReplicaInbox(INodeThreads threads, StoreHealth health, Clu
 
     /// <summary>A peer's message or, without one, a change of the connection to the peer.</summary>
     private readonly record struct RaftInput(
-        string Peer, Message? Message, bool IsConnected = false, int? Format = null, string? Url = null);
+        string Peer,
+        Message? Message,
+        bool IsConnected = false,
+        int? Format = null,
+        string? Url = null,
+        string? Zone = null);
 }

@@ -48,6 +48,22 @@ public sealed class AppHostMembershipTests(ITestOutputHelper output) : IDisposab
     }
 
     [Fact]
+    public async Task Read_replicas_come_and_go_between_runs()
+    {
+        foreach (var count in new[] { 1, 0, 1 })
+        {
+            await using var run = await StartAsync(followers: 0, $"--ReadReplicas={count}");
+            string[] expected = ["leader voter", .. Enumerable.Repeat("replica1 read-replica", count)];
+            await run.Primary.WaitForStatusAsync(
+                $"to report {count} read replicas", status => GetMembers(status).SequenceEqual(expected));
+            await WaitForSummaryAsync(run, count == 0 ? "up" : "2 of 2 nodes up");
+            await Eventually.IsTrueAsync(
+                "only a member to have data",
+                () => Task.FromResult(Directory.Exists(Path.Combine(_folder.Path, "data", "replica1")) == count > 0));
+        }
+    }
+
+    [Fact]
     public async Task A_surplus_node_is_removed_even_if_its_directory_was_deleted()
     {
         await using (var run = await StartAsync(followers: 2))

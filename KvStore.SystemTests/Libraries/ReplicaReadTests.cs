@@ -59,6 +59,36 @@ public sealed class ReplicaReadTests(ITestOutputHelper output)
             ScriptTimeout));
     }
 
+    [Fact]
+    public async Task Valkey_glide_reads_in_its_own_zone()
+    {
+        await using var cluster = new ProcessCluster(output) { Size = 3 };
+        foreach (var node in cluster.Nodes)
+        {
+            node.Settings["ZONE"] = $"zone-of-{node.Id}";
+        }
+
+        await cluster.StartAsync();
+        await using var first = await StartProxyAsync("zone-of-follower1");
+        await using var second = await StartProxyAsync("zone-of-follower2");
+
+        await ExternalScript.RunToEndAsync(
+            "Failovers/zone_reads.js",
+            ["zone-of-follower2", $"redis://127.0.0.1:{first.ReaderPort}", $"redis://127.0.0.1:{second.ReaderPort}"],
+            $"redis://{first.RedisAddress}",
+            ScriptTimeout);
+
+        Assert.Equal(20, (await CountReadsAsync([cluster["follower2"]]))[0]);
+
+        async Task<ProcessNode> StartProxyAsync(string zone)
+        {
+            var proxy = await cluster.StartProxyAsync(settings: new() { ["ZONE"] = zone });
+            await Eventually.IsTrueAsync("every node to be readable", async () =>
+                Regex.Count(await proxy.Client.GetStringAsync("/metrics"), @"\nkvstore_proxy_reader_clients\{") == 3);
+            return proxy;
+        }
+    }
+
     private static async Task<string> CountAsync(IDatabase database)
     {
         using var pace = new PeriodicTimer(TimeSpan.FromMilliseconds(10));

@@ -62,13 +62,13 @@ public sealed class StatusCommandTests
         Assert.Equal(
             [
                 "healthy", "leader", "leader_change", "preferred_leader", "term", "write_quorum", "simulated_lag",
-                "cluster_id", "backup", "nodes", "non_members", "shard", "shards",
+                "cluster_id", "backup", "nodes", "zones", "non_members", "shard", "shards",
             ],
             status.EnumerateObject().Select(property => property.Name));
         Assert.Equal(
             [
                 "id", "address", "responded", "role", "state", "term", "last_index", "commit_index", "lag_entries",
-                "lag_seconds", "problem", "alarms", "disk", "membership",
+                "lag_seconds", "problem", "alarms", "disk", "membership", "zone", "snapshot",
             ],
             GetNodes(status)[0].EnumerateObject().Select(property => property.Name));
         Assert.Equal(

@@ -84,6 +84,9 @@ public sealed class NodeOptionsTests
     [InlineData("MAXMEMORY_POLICY_DB15", "lru")]
     [InlineData("CACHE_SIZE_MB", "15")]
     [InlineData("CACHE_SIZE_MB", "1G")]
+    [InlineData("ZONE", "eu west")]
+    [InlineData("READ_REPLICA", "yes")]
+    [InlineData("READ_REPLICA", "true")] // A cluster starts with voters only.
     [InlineData("SOCKETS", "epoll")]
     [InlineData("PREFERRED_LEADER", "follower9")]
     [InlineData("WRITE_QUORUM", "0")]
@@ -156,6 +159,13 @@ public sealed class NodeOptionsTests
 
         Assert.StartsWith($"{reported} is '", error, StringComparison.Ordinal);
     }
+
+    [Fact]
+    public void A_read_replica_cannot_be_the_preferred_leader() => Assert.Contains(
+        "a read replica never leads",
+        Assert.Single(ReadErrors(
+            ("NODE_ID", "far"), ("JOIN", "http://a"), ("READ_REPLICA", "true"), ("PREFERRED_LEADER", "far"))),
+        StringComparison.Ordinal);
 
     private static IEnumerable<string> ReadErrors(params (string Name, string Value)[] variables) =>
         Assert.Throws<SettingsException>(() => Read(variables)).Errors;

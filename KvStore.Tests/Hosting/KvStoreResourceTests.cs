@@ -151,6 +151,21 @@ public sealed class KvStoreResourceTests
     }
 
     [Fact]
+    public async Task Read_replicas_join_the_voters_and_the_proxy_knows_them()
+    {
+        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        var cluster = builder.AddKvStore("shop").WithReadReplicas(3).WithFollowers(0).WithReadReplicas(1).Resource;
+
+        Assert.Equal(["shop-leader", "shop-replica1"], cluster.Nodes.Select(node => node.Name));
+        Assert.Equal("leader=http://leader", await GetAsync(cluster.Nodes[0], "NODES"));
+        Assert.Equal("http://leader", await GetAsync(cluster.Nodes[1], "JOIN"));
+        Assert.Equal("leader=http://leader,replica1=http://replica1", await GetAsync(cluster.Primary, "NODES"));
+
+        async Task<string> GetAsync(IResource program, string name) =>
+            ((ReferenceExpression)(await builder.GetEnvironmentAsync(program))[name]).ValueExpression;
+    }
+
+    [Fact]
     public async Task The_addresses_that_the_log_stores_contain_no_port()
     {
         await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();

@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using KvStore.Client;
 using KvStore.Node.Http;
+using KvStore.Proxy;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections.Features;
@@ -137,7 +138,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
 
     [Theory]
     [InlineData(0, 3, HttpStatusCode.BadGateway, 3)]
-    [InlineData(3, 2, HttpStatusCode.OK, 6)]
+    [InlineData(AttemptHistory.MaxLostConnections, 2, HttpStatusCode.OK, AttemptHistory.MaxLostConnections + 3)]
     public async Task A_read_is_repeated_after_any_number_of_refusals_but_after_only_two_lost_leaders(
         int refusals, int losses, HttpStatusCode expected, int expectedRequests)
     {
@@ -155,13 +156,14 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
                 return;
             }
 
-            _status = $$"""{"id":"leader","role":"leader","term":{{attempt + 1}},"members":[]}""";
+            // A refusal keeps the term. If the proxy saw a new one before the response, it would count a loss.
             if (attempt <= refusals)
             {
                 await (new ApiProblem(405, "Method Not Allowed") { IsNotLeader = true }).ExecuteAsync(context);
             }
             else
             {
+                _status = $$"""{"id":"leader","role":"leader","term":{{attempt + 1}},"members":[]}""";
                 await Eventually.IsTrueAsync(
                     "the new term", () => Task.FromResult(_proxy.Tracker.Current?.Term == attempt + 1));
                 context.Abort();

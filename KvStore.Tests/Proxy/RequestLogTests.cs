@@ -21,6 +21,19 @@ public sealed class RequestLogTests
     }
 
     [Fact]
+    public void The_indexes_of_a_longer_log_are_forgotten_after_a_recovery()
+    {
+        using var log = new RequestLog();
+        log.Append("INCR n\r\n"u8, commitIndex: 1_000);
+        log.Append("INCR n\r\n"u8, commitIndex: 1_001);
+
+        Assert.Equal(900, log.LimitAfterIndex(900));
+        log.Advance(answeredPosition: 8, replayPosition: 8);
+
+        Assert.Equal(900, log.LimitAfterIndex(950));
+    }
+
+    [Fact]
     public void The_errors_for_a_long_pipeline_are_limited()
     {
         var requests = Encoding.ASCII.GetBytes(string.Concat(Enumerable.Repeat("PING\r\n", 20_000)));

@@ -1,49 +1,92 @@
 namespace KvStore.Tests.Raft;
 
-/// <summary>Tests when a sender gives up on a snapshot, which it then has to send again from the start.</summary>
+/// <summary>Tests when a sender suspends a snapshot, and when it gives up, so that the transfer starts over.</summary>
 public sealed class SnapshotSendTests
 {
+    private const int SentCount = 1_000;
+    private const int ReceivedCount = SentCount - 16; // The window is full.
+
     [Theory]
-    [InlineData(10, 3, false)]
-    [InlineData(10, 5, true)]
-    [InlineData(30_000, 30, false)]
-    [InlineData(1_000_000, 61, true)]
-    public void A_long_transfer_outlasts_a_longer_stall(int sentChunks, int stallSeconds, bool isAborted)
+    [InlineData(10, 50, true)]
+    [InlineData(10, 70, false)]
+    [InlineData(600, 590, true)]
+    [InlineData(600, 610, false)]
+    [InlineData(20_000, 3_610, false)]
+    public void A_long_transfer_outlasts_a_longer_outage(int runSeconds, int outageSeconds, bool isResumed)
     {
-        var state = CreateStalledSender(sentChunks, stallSeconds);
+        var (transfer, peer) = CreateSender(runSeconds, outageSeconds);
 
-        new SnapshotTransfer(state).AbortStalledTransfers();
+        transfer.CheckTransfers();
 
-        Assert.Equal(isAborted, state.Roster.All.Single().SnapshotIndex == 0);
+        Assert.Equal(isResumed, transfer.TryResume(peer, new PartialSnapshot(Id: 7, ReceivedCount)));
+    }
+
+    [Theory]
+    [InlineData(7, ReceivedCount - 1, false)]
+    [InlineData(7, SentCount, true)]
+    [InlineData(7, SentCount + 1, false)]
+    [InlineData(8, ReceivedCount, false)]
+    public void A_transfer_resumes_only_within_its_own_unconfirmed_chunks(long id, int chunkCount, bool isResumed)
+    {
+        var (transfer, peer) = CreateSender(runSeconds: 10, outageSeconds: 1);
+
+        Assert.Equal(isResumed, transfer.TryResume(peer, new PartialSnapshot(id, chunkCount)));
+        Assert.Equal(isResumed ? chunkCount + 1 : null, peer.Snapshot?.NextChunkNumber);
     }
 
     /// <summary>Seed 89004494: late duplicates kept alive a transfer that had lost a chunk.</summary>
     [Theory]
     [InlineData(0, true)]
     [InlineData(1, false)]
-    public void Only_a_response_that_advances_the_transfer_ends_a_stall(int receivedChunks, bool isAborted)
+    public void Only_a_response_that_advances_the_transfer_ends_a_stall(int receivedChunks, bool isSuspended)
     {
-        const int LastChunk = 1_000;
-        var state = CreateStalledSender(LastChunk, stallSeconds: 10);
-        var (peer, transfer) = (state.Roster.All.Single(), new SnapshotTransfer(state));
-        var limits = state.Options.Limits;
-        var firstInFlight = LastChunk + 1 - (limits.MaxInflightBytes / limits.MaxMessageBytes);
+        var (transfer, peer) = CreateSender(runSeconds: 10, outageSeconds: 10);
 
-        transfer.HandleSnapshotResponse(peer, new SnapshotResponse(Index: 1, firstInFlight + receivedChunks));
-        transfer.AbortStalledTransfers();
+        transfer.HandleSnapshotResponse(peer, new SnapshotResponse(Index: 1, ReceivedCount + receivedChunks));
+        transfer.CheckTransfers();
 
-        Assert.Equal(isAborted, peer.SnapshotIndex == 0);
+        Assert.Equal(isSuspended, peer.Snapshot!.IsSuspended);
     }
 
-    private static RaftState CreateStalledSender(int sentChunks, int stallSeconds)
+    [Fact]
+    public void A_peer_that_cannot_resume_is_given_more_time()
+    {
+        var (transfer, peer) = CreateSender(runSeconds: 10, outageSeconds: 10);
+        peer.Format = FormatVersions.ReadReplicas - 1;
+
+        transfer.CheckTransfers();
+
+        Assert.False(peer.Snapshot!.IsSuspended);
+    }
+
+    [Theory]
+    [InlineData(50, true)]
+    [InlineData(70, false)]
+    public void A_sender_that_is_short_of_space_waits_only_for_a_minute(int outageSeconds, bool isKept)
+    {
+        var (transfer, peer) = CreateSender(runSeconds: 600, outageSeconds);
+
+        transfer.AbandonDispensable();
+
+        Assert.Equal(isKept, peer.Snapshot is not null);
+    }
+
+    private static (SnapshotTransfer Transfer, Peer Peer) CreateSender(int runSeconds, int outageSeconds)
     {
         var options = new RaftOptions { NodeId = "a", Nodes = ["a", "b"] };
         var bounds = new LogBounds(FirstIndex: 1, LastIndex: 0, AppliedIndex: 0, TimeMs: 0, []);
         var state = new RaftState(options, "store", new HardState(), bounds, new Random(1));
         state.Roster.Update();
+        state.Now = TimeSpan.FromSeconds(runSeconds + outageSeconds);
         var peer = state.Roster.All.Single();
-        (peer.SnapshotIndex, peer.LastChunkNumber) = (1, sentChunks);
-        peer.LastChunkSentAt = state.Now - TimeSpan.FromSeconds(stallSeconds);
-        return state;
+        peer.Format = FormatVersions.ReadReplicas;
+        peer.LastChunkNumber = SentCount - 1;
+        peer.Snapshot = new OutgoingSnapshot(index: 1, id: 7, startedAt: TimeSpan.Zero)
+        {
+            NextChunkNumber = SentCount,
+            ReceivedChunkCount = ReceivedCount,
+            LastChunkSentAt = TimeSpan.FromSeconds(runSeconds),
+        };
+        return (new SnapshotTransfer(state), peer);
     }
 }

@@ -23,7 +23,8 @@ public sealed class SnapshotSenderTests : IDisposable
 
         cluster.Wait(2);
         var reader = cluster.World.GetMachine("leader").Store!.OpenSnapshot(chunkBytes: 1);
-        _sender = new SnapshotSender(reader, (work, continuation) => _jobs.Enqueue((work, continuation)), _sent.Add);
+        _sender = new SnapshotSender(
+            reader, estimatedBytes: 0, (work, continuation) => _jobs.Enqueue((work, continuation)), _sent.Add);
     }
 
     public void Dispose() => _sender.Dispose();
@@ -50,6 +51,20 @@ public sealed class SnapshotSenderTests : IDisposable
 
         Assert.InRange(_sent.Count, KeyCount, 100);
         Assert.Same(_sent[^1], Assert.Single(_sent, message => message.IsLast));
+    }
+
+    [Fact]
+    public void Unconfirmed_chunks_are_sent_again_without_another_read()
+    {
+        Request(firstNumber: 0, count: 3);
+        RunWorkersAndThenLoop();
+        _sender.Confirm(chunkCount: 1);
+
+        Request(firstNumber: 1, count: 2);
+
+        Assert.Empty(_jobs);
+        Assert.Equal([0, 1, 2, 1, 2], _sent.Select(message => ((SnapshotChunk)message.Payload!).Number));
+        Assert.Equal(((SnapshotChunk)_sent[0].Payload!).CalculateSize(), _sender.Progress.ReceivedBytes);
     }
 
     private void Request(int firstNumber, int count)

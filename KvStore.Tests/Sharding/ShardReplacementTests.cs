@@ -3,12 +3,13 @@ using KvStore.Node.Sharding;
 using KvStore.Storage;
 using KvStore.Tests.Cli;
 using Microsoft.Extensions.DependencyInjection;
+using Xunit.Abstractions;
 
 namespace KvStore.Tests.Sharding;
 
 /// <summary>One shard is lost. The tests follow the advice in the errors, and docs/how-to/recover-a-shard.md.</summary>
 [Trait(Speed.Trait, Speed.Medium)]
-public sealed class ShardReplacementTests : ShardDisasterTestBase
+public sealed class ShardReplacementTests(ITestOutputHelper output) : ShardDisasterTestBase
 {
     [Fact]
     public async Task A_shard_that_was_restored_elsewhere_serves_nothing_when_it_returns_and_is_not_backed_up()
@@ -32,6 +33,32 @@ public sealed class ShardReplacementTests : ShardDisasterTestBase
         await SwapDataAsync(successor, await RestoreAsync("shard2"));
         await successor.RestartAsync(First, successor);
         await successor.WaitForAsync("GET a", "$3 new");
+    }
+
+    [Fact]
+    public async Task A_shard_that_is_recovered_from_a_read_replica_counts_as_restored()
+    {
+        // Only a process can reopen its store.
+        await using var guests = new ProcessCluster(output) { Size = 0, WriteQuorum = null, Secret = TestShard.Secret };
+        guests.Settings["SHARD"] = Second.Name;
+        guests.Settings["SHARDS"] = Second.Nodes.Settings["SHARDS"];
+        guests.Settings["READ_REPLICA"] = "true";
+        var replica = guests.CreateJoiningNode("far", via: Second.Nodes.Leader);
+        await guests.StartAndWaitAsync(replica);
+        await replica.WaitForHealthAsync(HttpStatusCode.OK);
+        await Eventually.IsTrueAsync(
+            "the proxy to know it", () => Task.FromResult(Second.Primary.Tracker.Readers.CountClients().Count == 2));
+        await Second.Nodes.StopNodeAsync("leader");
+
+        await Eventually.IsTrueAsync("the recovery", async () =>
+        {
+            string[] command = ["recover", "--stopped", "leader", "--node", replica.Url];
+            return (await KvStoreCli.RunAsync(command, new() { ["CLUSTER_SECRET"] = TestShard.Secret })).ExitCode == 0;
+        });
+
+        await Second.WaitForAsync("GET a", "$3 old");
+        await SetAsync(Second, "a", "new");
+        Assert.Equal(1, (await First.GetMapAsync()).FindMember("shard2")!.Incarnation);
     }
 
     [Fact]

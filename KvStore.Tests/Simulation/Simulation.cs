@@ -84,7 +84,7 @@ internal static class Simulation
     }
 
     /// <summary>
-    /// Checks the Convergence guarantee: runs until all members are voters, follow the preferred leader and have equal
+    /// Checks the Convergence guarantee: runs until the members are settled, follow the preferred leader and have equal
     /// state, and the other nodes have stopped serving.
     /// </summary>
     public static void AssertConvergence(World world)
@@ -136,6 +136,7 @@ internal static class Simulation
     public static void HealAndConverge(World world)
     {
         world.IsStopping = true;
+        world.Network.MinDelayMs = 0;
         world.Network.MaxDelayMs = 1;
         Heal(world);
 
@@ -186,6 +187,10 @@ internal static class Simulation
         world.MaxThinkTimeMs = world.Pick(40, 200, 1000);
         world.MaxSyncMs = world.Pick(1, 5, 100);
         world.Network.MaxDelayMs = world.Pick(1, 10, 300);
+        world.HasDistantNodes = plan.HasDistantNodes;
+        world.Network.MinDelayMs = plan.HasDistantNodes && plan.Seed % 8 == 1
+            ? 0.8 * world.Network.MaxDelayMs
+            : 0;
         if (plan.HasShortLog)
         {
             // Any node that was down needs a snapshot. With a single chunk, several snapshots can arrive in one step;
@@ -462,7 +467,7 @@ internal static class Simulation
 
     private static string DescribeLeader(RaftStatus node) =>
         $"{node.LeaderId ?? "no leader"} (last entry {node.State.Log.LastPosition}, commit index {node.CommitIndex}"
-        + (node.State.IsVoter ? ")" : ", learner)");
+        + (node.State.IsStoreListed ? ")" : ", learner)");
 
     private static string DescribeKey(StateRow row) =>
         $"{KeyName.ToText(row.Key.Span)}={Encoding.UTF8.GetString(row.Value.Span)}@{row.Index}";

@@ -57,6 +57,12 @@ internal sealed record SimulationPlan
     /// <summary>Whether the nodes retain so little log that any node that was down needs a snapshot.</summary>
     public bool HasShortLog { get; init; }
 
+    /// <summary>
+    /// Whether membership changes involve read replicas, connections break during snapshots, and windows can grow. It
+    /// takes no random number, which would change the other seeds.
+    /// </summary>
+    public bool HasDistantNodes => !IsClassic && Seed % 2 == 1;
+
     /// <summary>Whether a <see cref="LivenessPhase"/> runs. Two nodes leave none outside a quorum.</summary>
     public bool HasLivenessPhase => Faults.Contains(Fault.Permanent) && MaxOutsideCount > 0;
 

@@ -52,6 +52,13 @@ internal sealed class World
     /// <summary>The machines for which <see cref="IsMember"/> holds.</summary>
     public List<Machine> Members => Machines.FindAll(IsMember);
 
+    /// <summary>The <see cref="Members"/> that are voters, or will be.</summary>
+    public List<Machine> MembersWithoutReadReplicas =>
+        Members.FindAll(machine => !Oracle.CommittedConfig.IsReadReplica(machine.Name));
+
+    /// <inheritdoc cref="SimulationPlan.HasDistantNodes"/>
+    public bool HasDistantNodes { get; set; }
+
     /// <summary>Whether a fault has nearly filled a disk at any time.</summary>
     public bool HasLackedSpace { get; set; }
 
@@ -103,12 +110,13 @@ internal sealed class World
         {
             MaxPendingEntries = 60,
             MaxPendingBytes = 20_000,
-            MaxInflightBytes = 1_500,
+            MinWindowBytes = 1_500,
+            SharedWindowBytes = 6_000,
             MaxMessageBytes = 400,
             RetainedLogBytes = 4_000,
             RetainedLogTime = TimeSpan.Zero,
             FragmentBytes = 100,
-            MaxInflightFragments = 2,
+            MinWindowFragments = 2,
         },
     };
 
@@ -159,8 +167,20 @@ internal sealed class World
 
     /// <summary>Asks a leader, on its loop, to add a machine.</summary>
     /// <returns>Whether the request was accepted.</returns>
-    public bool AddMember(Replica leader, Machine machine) =>
-        OnChangeRequested($"add {machine.Name}", leader, leader.RaftNode.AddMember(machine.Name, machine.Url));
+    public bool AddMember(Replica leader, Machine machine, bool isReadReplica = false) => OnChangeRequested(
+        $"add {machine.Name}{(isReadReplica ? " as a read replica" : "")}",
+        leader,
+        leader.RaftNode.AddMember(machine.Name, machine.Url, isReadReplica));
+
+    /// <summary>Asks a leader, on its loop, to make a machine a voter.</summary>
+    /// <returns>Whether the request was accepted.</returns>
+    public bool PromoteMember(Replica leader, Machine machine) =>
+        OnChangeRequested($"promote {machine.Name}", leader, leader.RaftNode.PromoteMember(machine.Name));
+
+    /// <summary>Asks a leader, on its loop, to make a machine a read replica.</summary>
+    /// <returns>Whether the request was accepted.</returns>
+    public bool DemoteMember(Replica leader, Machine machine) =>
+        OnChangeRequested($"demote {machine.Name}", leader, leader.RaftNode.DemoteMember(machine.Name));
 
     /// <summary>Asks a leader, on its loop, to remove a machine.</summary>
     /// <returns>Whether the request was accepted.</returns>
@@ -213,6 +233,7 @@ internal sealed class World
 
     // A learner becomes a voter only after its store has confirmed its promotion, so an empty store does no harm there.
     private static bool IsHarmed(Machine machine, ExpectedConfig config) => machine.IsDamaged
+        || machine.MayGetRebuildGrant
         || Divergences.ReadStrayRow(machine) != "" // A snapshot can have copied it here.
         || (machine.IsAwaitingPromotion && config.Members.Any(
             member => member.NodeId == machine.Name && member is not { Role: MemberRole.Learner, StoreId: "" }));

@@ -225,6 +225,25 @@ public sealed class NodeClient(HttpMessageInvoker http)
     public Task<MembersInfo> AddMemberAsync(Uri node, MemberBody member, CancellationToken cancellationToken) =>
         SendAsync<MembersInfo>(Post(node, "/admin/members", member), OperationTimeout, cancellationToken);
 
+    /// <summary>Adds a read replica, and waits until that is committed. A follower forwards the request.</summary>
+    public Task<MembersInfo> AddReadReplicaAsync(Uri node, MemberBody member, CancellationToken cancellationToken) =>
+        SendAsync<MembersInfo>(Post(node, "/admin/read-replicas", member), OperationTimeout, cancellationToken);
+
+    /// <summary>Promotes or demotes a member, and waits for the change. A follower forwards the request.</summary>
+    public Task<MembersInfo> SetVotingAsync(Uri node, string id, bool isVoting, CancellationToken cancellationToken)
+    {
+        var request = Post(node, $"/admin/members/{Uri.EscapeDataString(id)}/{(isVoting ? "promote" : "demote")}");
+        return SendAsync<MembersInfo>(request, OperationTimeout, cancellationToken);
+    }
+
+    /// <summary>Gets what a node has of its cluster, for a recovery from the loss of a majority.</summary>
+    public Task<SurvivorInfo> GetSurvivorAsync(Uri node, CancellationToken cancellationToken) =>
+        SendAsync<SurvivorInfo>(Get(node, "/admin/recovery"), StatusTimeout, cancellationToken);
+
+    /// <summary>Tells a node to move to a new cluster. It does so right after its response.</summary>
+    public Task<AdminInfo> RecoverAsync(Uri node, RecoveryBody recovery, CancellationToken cancellationToken) =>
+        SendAsync<AdminInfo>(Post(node, "/admin/recovery", recovery), OperationTimeout, cancellationToken);
+
     /// <summary>Removes a member, and waits until that is complete. A follower forwards the request.</summary>
     public Task<MembersInfo> RemoveMemberAsync(Uri node, string id, CancellationToken cancellationToken) =>
         SendAsync<MembersInfo>(Delete(node, "/admin/members", id), OperationTimeout, cancellationToken);

@@ -150,27 +150,31 @@ internal static class ClusterResourceExtensions
     private static void UpdateOwnNodes(this IResourceBuilder<KvStoreResource> cluster)
     {
         var builder = cluster.ApplicationBuilder;
-        var nodes = cluster.Resource.AllNodes;
-        var storedCount = builder.ExecutionContext.IsRunMode ? CountStoredNodes(cluster.Resource) : 0;
-        var count = Math.Max(cluster.Resource.FollowerCount + 1, storedCount);
-        while (nodes.Count > count)
-        {
-            // The lookup is by name because in publish mode a container resource has replaced the node.
-            builder.Resources.Remove(builder.Resources.Single(resource => resource.Name == nodes[^1].Name));
-            nodes.RemoveAt(nodes.Count - 1);
-        }
-
-        while (nodes.Count < count)
-        {
-            cluster.AddNode(KvStoreNodeResource.GetId(nodes.Count));
-        }
-
+        var resource = cluster.Resource;
+        var storedCount = builder.ExecutionContext.IsRunMode ? CountStoredNodes(resource) : 0;
+        Resize(resource.Voters, Math.Max(resource.FollowerCount + 1, storedCount), KvStoreNodeResource.GetId);
+        Resize(resource.ReplicaNodes, resource.ReadReplicaCount, KvStoreNodeResource.GetReplicaId);
         if (builder.ExecutionContext.IsPublishMode)
         {
-            nodes.ForEach(UpdateMounts);
+            resource.AllNodes.ForEach(UpdateMounts);
         }
 
         cluster.WithClusterCommands();
+
+        void Resize(List<KvStoreNodeResource> nodes, int count, Func<int, string> getId)
+        {
+            while (nodes.Count > count)
+            {
+                // The lookup is by name because in publish mode a container resource has replaced the node.
+                builder.Resources.Remove(builder.Resources.Single(other => other.Name == nodes[^1].Name));
+                nodes.RemoveAt(nodes.Count - 1);
+            }
+
+            while (nodes.Count < count)
+            {
+                nodes.Add(cluster.AddNode(getId(nodes.Count)));
+            }
+        }
     }
 
     // Returns the length of the shortest list of nodes that includes every node with a data directory.
@@ -179,11 +183,10 @@ internal static class ClusterResourceExtensions
             Directory.Exists(Path.Combine(cluster.DataPath, KvStoreNodeResource.GetId(count - 1))));
 
     // A node inherits the cluster resource's arguments and environment variables.
-    private static void AddNode(this IResourceBuilder<KvStoreResource> cluster, string id)
+    private static KvStoreNodeResource AddNode(this IResourceBuilder<KvStoreResource> cluster, string id)
     {
         var isPublishMode = cluster.ApplicationBuilder.ExecutionContext.IsPublishMode;
         var node = new KvStoreNodeResource(id, cluster.Resource, Programs.Directory);
-        cluster.Resource.AllNodes.Add(node);
         cluster.AddProgram(node, "KvStore.Node", ContainerHttpPort, dockerfileStage: "node")
             .WithRedisEndpoint(ContainerRedisPort)
             .WithIconName("Database")
@@ -191,6 +194,7 @@ internal static class ClusterResourceExtensions
             .WithNodeCommands()
             .WithArgs(context => AddClusterArgumentsAsync(cluster.Resource.Root, context))
             .WithEnvironment(context => AddNodeEnvironmentAsync(node, isPublishMode, context));
+        return node;
     }
 
     // Adds an executable with the configuration that all of a cluster's programs have in common.
@@ -222,7 +226,7 @@ internal static class ClusterResourceExtensions
         void AddCommonEnvironment(EnvironmentCallbackContext context)
         {
             var variables = context.EnvironmentVariables;
-            AddNodeAddresses(cluster.Resource, isPublishMode, variables);
+            AddNodeAddresses(cluster.Resource, program, isPublishMode, variables);
             variables["CLUSTER_SECRET"] = cluster.Resource.SecretParameter;
             variables["OTEL_DOTNET_EXPERIMENTAL_OTLP_RETRY"] = "in_memory"; // The dashboard may start later.
             if (cluster.Resource.ShardName is { } shard && program is not KvStorePageResource)
@@ -242,25 +246,46 @@ internal static class ClusterResourceExtensions
         }
     }
 
+    // The voters form the cluster, and the read replicas join it. A proxy and the page also start at the read replicas,
+    // which may be all that is left after a recovery.
     private static void AddNodeAddresses(
-        KvStoreResource cluster, bool isPublishMode, Dictionary<string, object> variables)
+        KvStoreResource cluster, IResource program, bool isPublishMode, Dictionary<string, object> variables)
     {
-        var list = new ReferenceExpressionBuilder();
-        foreach (var (index, node) in cluster.AllNodes.Index())
+        foreach (var node in isPublishMode ? [] : cluster.AllNodes)
         {
-            list.AppendLiteral(index == 0 ? $"{node.Id}=" : $",{node.Id}=");
-            if (isPublishMode)
-            {
-                list.Append($"{node.HttpEndpoint.Property(EndpointProperty.Url)}");
-            }
-            else
-            {
-                list.AppendLiteral(KvStoreNodeResource.GetPeerUrl(node.Id));
-                variables[$"services__{node.Id}__http__0"] = node.HttpEndpoint;
-            }
+            variables[$"services__{node.Id}__http__0"] = node.HttpEndpoint;
         }
 
-        variables["NODES"] = list.Build();
+        if (program is KvStoreNodeResource replica && cluster.ReadReplicas.Contains(replica))
+        {
+            variables["JOIN"] = List(cluster.Voters, withIds: false);
+            variables["PEER_URL"] = List([replica], withIds: false);
+            variables["READ_REPLICA"] = "true";
+        }
+        else
+        {
+            var nodes = program is KvStoreNodeResource ? cluster.Voters : cluster.AllNodes.Take(NodeAddress.MaxCount);
+            variables["NODES"] = List(nodes, withIds: true);
+        }
+
+        ReferenceExpression List(IEnumerable<KvStoreNodeResource> nodes, bool withIds)
+        {
+            var list = new ReferenceExpressionBuilder();
+            foreach (var (index, node) in nodes.Index())
+            {
+                list.AppendLiteral($"{(index == 0 ? "" : ",")}{(withIds ? $"{node.Id}=" : "")}");
+                if (isPublishMode)
+                {
+                    list.Append($"{node.HttpEndpoint.Property(EndpointProperty.Url)}");
+                }
+                else
+                {
+                    list.AppendLiteral(KvStoreNodeResource.GetPeerUrl(node.Id));
+                }
+            }
+
+            return list.Build();
+        }
     }
 
     // In run mode, the members of all shards have the same service names, so the page gets them with a prefix.

@@ -51,7 +51,7 @@ public static class KvStoreBuilderExtensions
                 TestIsolation.RedirectFiles(resource);
             }
 
-            ValidateWriteQuorum(resource);
+            ValidateSize(resource);
             OrleansProviders.UseRedis(start.Model);
             return Task.CompletedTask;
         });
@@ -75,6 +75,23 @@ public static class KvStoreBuilderExtensions
         ArgumentOutOfRangeException.ThrowIfNegative(count);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(count, KvStoreResource.MaxFollowers);
         cluster.Resource.FollowerCount = count;
+        return cluster.UpdateNodes();
+    }
+
+    /// <summary>Adds members that serve the reader endpoint, but never vote, lead or delay a write.</summary>
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="count">
+    /// The number of nodes, which are named <c>replica1</c> and so on. A cluster has at most nine with its voters.
+    /// </param>
+    /// <remarks>If persisted data has more, the AppHost removes those once the cluster is up.</remarks>
+    /// <exception cref="ArgumentOutOfRangeException"><paramref name="count"/> is out of range.</exception>
+    [AspireExport]
+    public static IResourceBuilder<KvStoreResource> WithReadReplicas(
+        this IResourceBuilder<KvStoreResource> cluster, int count)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(count);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(count, KvStoreResource.MaxFollowers);
+        cluster.Resource.ReadReplicaCount = count;
         return cluster.UpdateNodes();
     }
 
@@ -199,8 +216,15 @@ public static class KvStoreBuilderExtensions
         this IResourceBuilder<KvStoreResource> cluster, string name, int value) =>
         cluster.WithEnvironment(name, value.ToString(CultureInfo.InvariantCulture));
 
-    private static void ValidateWriteQuorum(KvStoreResource cluster)
+    private static void ValidateSize(KvStoreResource cluster)
     {
+        if (cluster.FollowerCount + cluster.ReadReplicaCount > KvStoreResource.MaxFollowers)
+        {
+            throw new DistributedApplicationException(
+                $"'{cluster.Name}' has {cluster.FollowerCount} followers and {cluster.ReadReplicaCount} read replicas, "
+                + $"but can have {KvStoreResource.MaxFollowers} together. Lower WithFollowers or WithReadReplicas.");
+        }
+
         if (cluster is { WriteQuorum: 0, FollowerCount: > 0 })
         {
             throw new DistributedApplicationException(
@@ -211,7 +235,8 @@ public static class KvStoreBuilderExtensions
         {
             throw new DistributedApplicationException(
                 $"WithWriteQuorum({cluster.WriteQuorum}) exceeds the number of followers in '{cluster.Name}', "
-                + $"which is {cluster.FollowerCount}.");
+                + $"which is {cluster.FollowerCount}."
+                + (cluster.ReadReplicaCount > 0 ? " Read replicas do not count." : ""));
         }
     }
 

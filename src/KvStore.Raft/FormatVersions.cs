@@ -31,6 +31,9 @@ public static class FormatVersions
     /// <summary>The first format whose leader gives its followers a read index.</summary>
     public const int FollowerReads = 9;
 
+    /// <summary>The first format whose members can be read replicas, and have zones.</summary>
+    public const int ReadReplicas = 10;
+
     /// <summary>The latest format that this release can read.</summary>
-    public const int Latest = 9;
+    public const int Latest = 10;
 }

@@ -182,6 +182,9 @@ public sealed record AppendResponse(long MatchIndex, long VisibleIndex, IReadOnl
     /// <summary>The number of the probe that this message responds to; 0 for none.</summary>
     public long ProbeNumber { get; init; }
 
+    /// <summary>In the response to a probe, the snapshot that the follower has received in part, if any.</summary>
+    public PartialSnapshot? Snapshot { get; init; }
+
     /// <summary>Whether the follower needs a probe before it can accept entries.</summary>
     public bool NeedsProbe { get; init; }
 
@@ -230,7 +233,11 @@ public sealed record NotMember(LogPosition Position) : Message;
 /// <summary>Asks a peer with a more up-to-date log for the entries that the sender lacks (Rule 5).</summary>
 /// <param name="Terms">The term starts of the sender's log, from its commit index on.</param>
 /// <param name="LastIndex">The sender's last index.</param>
-public sealed record FetchRequest(IReadOnlyList<TermStart> Terms, long LastIndex) : Message;
+public sealed record FetchRequest(IReadOnlyList<TermStart> Terms, long LastIndex) : Message
+{
+    /// <summary>The snapshot that the sender has received in part, if any.</summary>
+    public PartialSnapshot? Snapshot { get; init; }
+}
 
 /// <summary>The response to <see cref="FetchRequest"/>: the entries after the match index of the two logs.</summary>
 /// <param name="RequesterPosition">
@@ -276,6 +283,11 @@ public sealed record InstallSnapshot(
     /// <summary>In the first chunk of a fetched snapshot, the match index of the two logs.</summary>
     public long MatchIndex { get; init; }
 }
+
+/// <summary>Says where the transfer of a snapshot can resume.</summary>
+/// <param name="Id">See <see cref="InstallSnapshot.SnapshotId"/>.</param>
+/// <param name="ChunkCount">The number of chunks that have been stored, and so the number of the next one.</param>
+public sealed record PartialSnapshot(long Id, int ChunkCount);
 
 /// <summary>Acknowledges snapshot chunks by naming the one that the receiver expects next.</summary>
 /// <param name="Index">The last log index that the snapshot includes.</param>

@@ -32,6 +32,9 @@ public abstract record RaftEvent
     /// <summary>This node has started to send a snapshot to a peer that is too far behind (Rule 12).</summary>
     public sealed record SnapshotSendStarted(string PeerId, long Index) : RaftEvent;
 
+    /// <summary>This node continues an interrupted snapshot after the chunks that the peer has (Rule 12).</summary>
+    public sealed record SnapshotSendResumed(string PeerId, long Index, int ChunkCount) : RaftEvent;
+
     /// <summary>This node has replaced its log and state machine with a snapshot from a peer.</summary>
     public sealed record SnapshotInstalled(string PeerId, long Index) : RaftEvent;
 
@@ -40,6 +43,9 @@ public abstract record RaftEvent
 
     /// <summary>The leader has appended the entry that adds a node as a learner (Rule 22).</summary>
     public sealed record LearnerAdded(string PeerId, string Url, long Index) : RaftEvent;
+
+    /// <summary>The leader has appended the entry that makes a new node or a member a read replica (Rule 22).</summary>
+    public sealed record ReadReplicaAdded(string PeerId, long Index) : RaftEvent;
 
     /// <summary>The leader has appended the joint configuration that adds or removes a voter (Rule 22).</summary>
     public sealed record JointConfigurationEntered(string PeerId, MemberRole Role, long Index) : RaftEvent;

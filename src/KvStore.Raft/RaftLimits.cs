@@ -17,10 +17,16 @@ public sealed record RaftLimits
     public long MaxPendingBytes { get; init; } = 64 << 20;
 
     /// <summary>
-    /// The maximum size of the entries or snapshot chunks that a peer has been sent but has not acknowledged. A higher
-    /// value lengthens queues; a lower value leaves a distant follower idle.
+    /// The size of the entries or snapshot chunks that any peer may be sent beyond what it has acknowledged. A higher
+    /// value lengthens the queue on a slow link; with a lower value, a follower has nothing to do after each fsync.
     /// </summary>
-    public int MaxInflightBytes { get; init; } = 4 << 20;
+    public int MinWindowBytes { get; init; } = 4 << 20;
+
+    /// <summary>
+    /// By how much the windows of all peers together may exceed <see cref="MinWindowBytes"/>, if their links hold more.
+    /// A higher value uses more memory on both ends; a lower value leaves fast links to distant peers idle.
+    /// </summary>
+    public long SharedWindowBytes { get; init; } = 32 << 20;
 
     /// <summary>The target size of a message's payload. A single larger batch is still sent whole.</summary>
     public int MaxMessageBytes { get; init; } = 256 << 10;
@@ -35,10 +41,10 @@ public sealed record RaftLimits
     public int FragmentBytes { get; init; } = 256 << 10;
 
     /// <summary>
-    /// The number of fragments that can be on their way to a quorum. A higher value delays heartbeats and other writes
-    /// on a slow link; a lower value slows large writes over a long distance.
+    /// The number of fragments that can be on their way to a quorum, unless the links hold more. A higher value delays
+    /// heartbeats and other writes on a slow link; with a lower value, the nodes do not write in parallel.
     /// </summary>
-    public int MaxInflightFragments { get; init; } = 4;
+    public int MinWindowFragments { get; init; } = 4;
 
     /// <summary>
     /// The size of the log that compaction leaves in place. A higher value lets a follower be offline for longer

@@ -114,9 +114,6 @@ public sealed class RaftNode
             foreach (var peer in _state.Roster.All)
             {
                 peer.LastContactAt += elapsed;
-
-                // Even without a pause, two steps can be a heartbeat interval apart.
-                _snapshots.ExtendTimeout(peer, elapsed - RaftTimeouts.Heartbeat);
             }
         }
 
@@ -137,16 +134,21 @@ public sealed class RaftNode
     /// <param name="isConnected">Whether the connection is open.</param>
     /// <param name="format">The newest data format version that the peer can read; null if unchanged.</param>
     /// <param name="url">The address that the peer has announced for itself; null if unchanged.</param>
+    /// <param name="zone">The zone that the peer has announced for this connection; null for none.</param>
     /// <remarks>The peer need not be a member as far as this node knows.</remarks>
-    public void SetConnected(string peerId, bool isConnected, int? format = null, string? url = null)
+    public void SetConnected(
+        string peerId, bool isConnected, int? format = null, string? url = null, string? zone = null)
     {
         CheckAcceptsInput();
         var peer = _state.Roster.GetOrAdd(peerId);
         peer.IsConnected = isConnected;
         peer.Format = format ?? peer.Format;
         peer.Url = url ?? peer.Url;
+        peer.Zone = zone;
         peer.RejectionReason = null;
-        peer.SnapshotIndex = 0;
+        peer.Link = new LinkEstimate();
+        peer.Snapshot?.IsSuspended = true;
+        peer.Snapshot?.HasStalled = false;
         peer.NextNoticeAt = _state.Now;
         if (peer.IsMember)
         {
@@ -163,9 +165,20 @@ public sealed class RaftNode
     /// </summary>
     /// <param name="nodeId">The new member's ID.</param>
     /// <param name="url">The address at which the other members reach the node.</param>
+    /// <param name="isReadReplica">Whether to add it as a read replica instead, which is not promoted.</param>
     /// <returns>Null if the request is accepted.</returns>
-    public MemberChangeRefusal? AddMember(string nodeId, string url) =>
-        _state.Leader is null ? NotLeader : _state.Leader.MemberChanges.Add(nodeId, url);
+    public MemberChangeRefusal? AddMember(string nodeId, string url, bool isReadReplica = false) =>
+        _state.Leader is null ? NotLeader : _state.Leader.MemberChanges.Add(nodeId, url, isReadReplica);
+
+    /// <summary>Starts to make a read replica a voter (Rule 22). It must have caught up.</summary>
+    /// <returns>Null if the request is accepted, or the member is a voter or about to become one.</returns>
+    public MemberChangeRefusal? PromoteMember(string nodeId) =>
+        _state.Leader is null ? NotLeader : _state.Leader.MemberChanges.Promote(nodeId);
+
+    /// <summary>Starts to make a member a read replica (Rule 22). To the quorums, that is a removal.</summary>
+    /// <returns>Null if the request is accepted, or the member is a read replica or about to become one.</returns>
+    public MemberChangeRefusal? DemoteMember(string nodeId) =>
+        _state.Leader is null ? NotLeader : _state.Leader.MemberChanges.Demote(nodeId);
 
     /// <summary>
     /// Starts to remove a member (Rule 22). The removal is complete when <see cref="RaftStatus.CommittedMembers"/>
@@ -240,7 +253,6 @@ public sealed class RaftNode
     {
         CheckAcceptsInput();
         peer.LastContactAt = _state.Now;
-        _snapshots.ExtendTimeout(peer, RaftTimeouts.Heartbeat);
         if (_state.Follower?.Leader == peer && _state.HasActiveLeader)
         {
             _timer.OnLeaderContact(hasMajority: true);
@@ -341,6 +353,12 @@ public sealed class RaftNode
     public void CompactLog(long upTo, long retainedBytes) =>
         _state.Output.IsCompacted |= _state.Log.Compact(retainedBytes, upTo);
 
+    /// <summary>
+    /// Abandons the outgoing snapshots that a node which is short of space cannot afford, because each keeps old
+    /// data on the disk: those that have waited for a minute, and those of read replicas that would need another.
+    /// </summary>
+    public void AbandonDispensableSnapshots() => _snapshots.AbandonDispensable();
+
     /// <summary>Runs the timers that are due and collects the output of this step.</summary>
     /// <returns>The work that the driver must do before it calls <see cref="Advance"/>.</returns>
     public Ready Ready()
@@ -361,7 +379,7 @@ public sealed class RaftNode
         _state.Leader?.Tick();
         _membership.NotifyNonMembers();
         _logFetch.RespondToRequests();
-        _snapshots.AbortStalledTransfers();
+        _snapshots.CheckTransfers();
         var hasLagElapsed = _state.Visibility.MakeDueEntriesVisible(_state.Output.NewlyVisible, _state.Now);
         _state.Leader?.Sender.BroadcastEntries();
         _state.Follower?.CommitAndRespond(hasLagElapsed);

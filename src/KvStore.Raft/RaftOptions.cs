@@ -15,6 +15,9 @@ public record RaftOptions
     /// <summary>The address at which peers reach this node; null if it is unknown.</summary>
     public string? Url { get; init; }
 
+    /// <inheritdoc cref="Member.Zone"/>
+    public string? Zone { get; init; }
+
     /// <summary>
     /// The preferred leader of a cluster that this node bootstraps: null for this node, and empty for none.
     /// </summary>

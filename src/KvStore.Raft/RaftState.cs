@@ -138,10 +138,10 @@ internal sealed class RaftState(
     /// Whether the latest committed configuration lists this node's store, so that the node may vote (Rule 11). Each
     /// candidate decides by its own configuration whether the vote counts.
     /// </summary>
-    public bool IsVoter => Log.ConfigAt(CommitIndex)?.GetStoreId(Options.NodeId) == StoreId;
+    public bool IsStoreListed => Log.ConfigAt(CommitIndex)?.GetStoreId(Options.NodeId) == StoreId;
 
     /// <summary>Whether this node may start an election (Rules 11 and 22).</summary>
-    public bool CanCampaign => IsVoter && Quorum.OwnRole != MemberRole.Learner && !IsRemoved && !IsStopping;
+    public bool CanCampaign => IsStoreListed && Quorum.OwnRole.IsVoting && !IsRemoved && !IsStopping;
 
     /// <summary>Whether this node is the preferred leader and is fit to lead.</summary>
     public bool IsPreferredLeader => !IsDamaged && PreferredLeaderId == Options.NodeId;
@@ -158,6 +158,26 @@ internal sealed class RaftState(
 
     /// <summary>Whether a peer is connected and has sent a message within the response timeout.</summary>
     public bool IsActive(Peer peer) => peer.IsConnected && Now - peer.LastContactAt < Timeouts.Inactivity;
+
+    /// <summary>Returns how much a peer may be sent beyond what it has acknowledged (Rule 12).</summary>
+    public long GetWindowBytes(Peer peer)
+    {
+        var limits = Options.Limits;
+        if (peer.Link.WantedBytes <= limits.MinWindowBytes)
+        {
+            return limits.MinWindowBytes;
+        }
+
+        var sharerCount = Roster.All.Count(
+            other => other == peer || (other.Link.IsBusy && other.Link.WantedBytes > limits.MinWindowBytes));
+
+        // A suspended transfer sends nothing, but the driver still holds its unconfirmed chunks.
+        var heldBytes = Roster.All.Sum(other => other.Snapshot is { IsSuspended: true } snapshot
+            ? (long)(snapshot.NextChunkNumber - snapshot.ReceivedChunkCount) * limits.MaxMessageBytes
+            : 0);
+        var sharedBytes = Math.Max(0, limits.SharedWindowBytes - heldBytes);
+        return Math.Min(peer.Link.WantedBytes, limits.MinWindowBytes + (sharedBytes / sharerCount));
+    }
 
     /// <summary>Moves to a higher term, in which this node has no role and has not voted.</summary>
     public void EnterTerm(long term)

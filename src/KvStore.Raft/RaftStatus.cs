@@ -86,6 +86,9 @@ public sealed class RaftStatus
     /// <summary>The ID of this node's cluster; empty until the node has bootstrapped or joined one.</summary>
     public string ClusterId => _state.ClusterId;
 
+    /// <summary>The clusters that this one has been recovered from, oldest first (Rule 26).</summary>
+    public string[] FormerClusterIds => _state.Log.ConfigAt(LastIndex)?.FormerClusterIds?.Split(',') ?? [];
+
     /// <summary>The cluster's format according to the latest configuration, committed or not (Rule 16).</summary>
     public int Format => _state.Format;
 
@@ -113,24 +116,30 @@ public sealed class RaftStatus
     /// <summary>Whether this node is part of its cluster. Unless it is active, it must not serve clients.</summary>
     public MemberStatus MemberStatus => _state.Roster.Status;
 
-    /// <summary>Whether this node is being removed, so that it must transfer any leadership (Rule 22).</summary>
-    public bool IsLeaving => _state.Quorum.OwnRole == MemberRole.Outgoing && !_state.Roster.HasUncommittedChange;
+    /// <summary>This node's role in the latest configuration; a learner if that does not list it.</summary>
+    public MemberRole OwnRole => _state.Quorum.OwnRole;
+
+    /// <summary>Whether this node is being removed or demoted, and must transfer any leadership (Rule 22).</summary>
+    public bool IsLeaving => _state.Quorum.OwnRole.IsLosingVote && !_state.Roster.HasUncommittedChange;
 
     /// <summary>Whether this node knows that it has been removed from its cluster (Rule 22).</summary>
     public bool IsRemoved => _state.IsRemoved;
 
-    /// <summary>The number of members that can acknowledge a write: all but the learners and the leader.</summary>
+    /// <summary>The number of members that can acknowledge a write: the voters, except for the leader.</summary>
     public int FollowerCount => Math.Max(0, _state.Quorum.VoterCount - 1);
 
     /// <summary>The quorums of the voters that remain after the current membership change, if any.</summary>
     public Quorums Quorums => _state.Quorum.New;
 
     /// <summary>Whether the latest committed configuration lists this node with its current store (Rule 11).</summary>
-    public bool IsVoter => _state.IsVoter;
+    public bool IsStoreListed => _state.IsStoreListed;
 
-    /// <summary>Whether this node is an active voter that has all that the current leader has committed.</summary>
+    /// <summary>Whether this node counts towards quorums, by its store (Rule 11) and its role (Rule 22).</summary>
+    public bool IsVoter => IsStoreListed && _state.Quorum.OwnRole.IsVoting;
+
+    /// <summary>Whether this node is an active member that has all that the current leader has committed.</summary>
     public bool IsCaughtUp => _state.Leader?.HasCommittedInTerm
-        ?? (_state.Follower is { HasCommittedAll: true } && _state.IsVoter && MemberStatus == MemberStatus.Active);
+        ?? (_state.Follower is { HasCommittedAll: true } && IsStoreListed && MemberStatus == MemberStatus.Active);
 
     /// <summary>
     /// The other members of the latest and of the committed configuration; none if this node has been removed.
@@ -191,6 +200,36 @@ public sealed class RaftStatus
 
     /// <summary>The approximate size of the entries after <see cref="PendingAfterIndex"/>.</summary>
     public long PendingBytes => _state.Log.BytesBetween(PendingAfterIndex, LastIndex);
+
+    /// <summary>How many fragments of a large write may be on their way to a quorum (Rule 18).</summary>
+    /// <remarks>The slowest link that the quorum needs decides, because other writes queue behind them there.</remarks>
+    public long FragmentWindow
+    {
+        get
+        {
+            var bytes = Followers
+                .Where(follower => follower.IsVoter && IsActive(follower.Peer))
+                .Select(follower => Math.Min(follower.Peer.Link.WantedBytes, _state.GetWindowBytes(follower.Peer)))
+                .OrderDescending()
+                .Take(NeededFollowerCount)
+                .LastOrDefault();
+            var limits = _state.Options.Limits;
+            return Math.Max(limits.MinWindowFragments, bytes / limits.FragmentBytes);
+        }
+    }
+
+    /// <summary>
+    /// The shortest round trip to the most distant follower that a write has to wait for; zero if there is none.
+    /// </summary>
+    public TimeSpan QuorumRoundTrip => Followers
+        .Where(follower => follower.IsVoter && IsActive(follower.Peer))
+        .Select(follower => follower.Peer.Link.RoundTrip ?? TimeSpan.Zero)
+        .Order()
+        .Take(NeededFollowerCount)
+        .LastOrDefault();
+
+    /// <summary>How many followers a write waits for.</summary>
+    private int NeededFollowerCount => Math.Max(Settings?.WriteQuorum ?? 0, Quorums.Commit);
 
     /// <summary>The total size of the entries in the log and of those that this process has compacted.</summary>
     public long AppendedBytes => _state.Log.EndOffset;

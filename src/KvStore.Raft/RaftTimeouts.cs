@@ -50,5 +50,5 @@ public sealed record RaftTimeouts(TimeSpan Election)
     /// How long a peer may send no message before it counts as inactive. That makes a leader refuse writes, so unlike
     /// the election timeout it is never short.
     /// </summary>
-    internal TimeSpan Inactivity { get; } = TimeSpans.Max(Election * 2 / 3, RaftState.ResponseTimeout);
+    public TimeSpan Inactivity { get; } = TimeSpans.Max(Election * 2 / 3, RaftState.ResponseTimeout);
 }

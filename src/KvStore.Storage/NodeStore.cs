@@ -170,6 +170,25 @@ public sealed class NodeStore : IDisposable
         Log.Append(new LogSlice(index, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
     }
 
+    /// <summary>Moves the store to a new cluster, with one fsync. It must be opened again afterwards.</summary>
+    /// <param name="recovery">The new cluster, whose predecessor the store must belong to.</param>
+    /// <param name="nodeId">The node that owns the store.</param>
+    /// <param name="wallClockMs">The time in Unix milliseconds.</param>
+    /// <param name="random">The source of a new store ID.</param>
+    public void Recover(ClusterRecovery recovery, string nodeId, long wallClockMs, Random random)
+    {
+        if (nodeId != recovery.SourceId)
+        {
+            SetStoreId(random.GetHexString(32, lowercase: true));
+            Commit(recovery.ApplyToOther(Log.HardState));
+            return;
+        }
+
+        var state = recovery.ApplyToSource(Log.HardState, Bounds.LastIndex, StoreId, wallClockMs);
+        AppendConfig(state.CommitIndex, state.Term, Math.Max(Bounds.TimeMs, state.ClusterTimeMs));
+        Commit(state);
+    }
+
     /// <summary>Archives the entries after <paramref name="lastIndex"/> and removes them from the log.</summary>
     public void Truncate(long lastIndex)
     {

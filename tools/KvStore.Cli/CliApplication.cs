@@ -61,7 +61,7 @@ internal static class CliApplication
     // A RootCommand would take its name from the executable, which is KvStore.Cli rather than kvstore.
     private static CliCommand CreateRootCommand(CliContext context)
     {
-        var member = new CliCommand("member", "List, add or remove the nodes of a cluster.")
+        var member = new CliCommand("member", "List, add, promote, demote or remove the nodes of a cluster.")
         {
             Epilog = """
                 Examples:
@@ -73,6 +73,8 @@ internal static class CliApplication
             {
                 new MemberListCommand(context),
                 new MemberAddCommand(context),
+                MemberRoleCommand.CreatePromote(context),
+                MemberRoleCommand.CreateDemote(context),
                 new MemberRemoveCommand(context),
                 new MemberSyncCommand(context),
             },
@@ -154,7 +156,7 @@ internal static class CliApplication
                 Environment:
                   NODES, JOIN          Node addresses to use when --node is not given.
                   CLUSTER_SECRET       For member, transfer-leader, eviction, shard, backup
-                                       create and snapshot save.
+                                       create, snapshot save and recover.
                   CLUSTER_SECRET_FILE  A file that contains the secret.
                   REDIS_PASSWORD       Takes the secret's place if the cluster has none.
                   TLS_CA_CERT_FILE     Certificate authorities to trust (PEM).
@@ -172,7 +174,7 @@ internal static class CliApplication
             Subcommands =
             {
                 new StatusCommand(context), new TransferLeaderCommand(context), member, eviction, backup, snapshot,
-                shard, new ImportCommand(context),
+                shard, new RecoverCommand(context), new ImportCommand(context),
             },
         };
     }

@@ -50,6 +50,9 @@ internal sealed class RelayedSession(
     /// <summary>Frames what is written for the client.</summary>
     public RelayFrameWriter Output => output;
 
+    /// <inheritdoc cref="RelayHandshake.Zone"/>
+    public string? ProxyZone => handshake.Zone;
+
     /// <inheritdoc cref="RelayHandshake.Reader"/>
     public RelayReader? Reader { get; } = handshake.Reader;
 

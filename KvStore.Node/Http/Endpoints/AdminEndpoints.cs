@@ -80,8 +80,10 @@ internal static class AdminEndpoints
 
         if (!target.Role.IsInNewConfig)
         {
-            return new ApiProblem(
-                StatusCodes.Status409Conflict, $"{node} is catching up or being removed, so it cannot lead.");
+            var reason = target.Role is MemberRole.ReadReplica or MemberRole.Demoting
+                ? $"{node} is a read replica, which never leads. Choose a voter, or promote it first."
+                : $"{node} is catching up or being removed, so it cannot lead.";
+            return new ApiProblem(StatusCodes.Status409Conflict, reason);
         }
 
         var error = await admin.TransferLeadershipAsync(node, TransferTimeout);

@@ -90,13 +90,16 @@ internal static class ClusterEndpoints
             status.CommitIndex,
             status.AppliedIndex,
             status.Problem,
-            status.DescribeMembers()));
+            status.DescribeMembers())
+        {
+            FormerClusterIds = status.FormerClusterIds,
+        });
     }
 
     private static List<string> GetFollowerUrls(ReplicaStatus status, PeerDirectory peers) =>
     [
         .. status.Peers
-            .Where(peer => peer.Role != MemberRole.Learner)
+            .Where(peer => peer.Role.IsVoting)
             .Select(peer => peers.Find(peer.NodeId)?.Url)
             .OfType<string>(),
     ];
@@ -185,6 +188,7 @@ internal static class ClusterEndpoints
             LeaderChange = status.LeaderChange is { } change
                 ? new LeaderChangeInfo(NodeMetrics.GetName(change.Reason), change.Description)
                 : null,
+            FormerClusterIds = status.FormerClusterIds,
             LastFailover = lastFailover,
             SimulatedLag = status.SimulatedLag,
             WriteQuorumIsDefault = status.Settings?.IsWriteQuorumDefault,
@@ -212,7 +216,10 @@ internal static class ClusterEndpoints
             follower.VisibleIndex,
             follower.LagEntries,
             Math.Round(lag.TotalSeconds, 3),
-            follower.SinceContact is { } sinceContact ? Math.Round(sinceContact.TotalSeconds, 3) : null);
+            follower.SinceContact is { } sinceContact ? Math.Round(sinceContact.TotalSeconds, 3) : null)
+        {
+            Snapshot = follower.Snapshot,
+        };
 
     private static OtherNodeInfo DescribeOtherNode(PeerStatus peer, PeerDirectory peers) =>
         new(peer.NodeId, GetUrl(peer, peers), peer.IsConnected, peer.IsConnected ? null : GetCause(peer, peers));

@@ -6,7 +6,7 @@ using KvStore.Transport;
 
 namespace KvStore.Node.Http;
 
-/// <summary>The endpoints under <c>/admin/members</c>, which list, add and remove the cluster's members.</summary>
+/// <summary>The endpoints under <c>/admin/members</c>, which list and change the cluster's members.</summary>
 internal static class MemberEndpoints
 {
     public static void MapMemberEndpoints(this RouteGroupBuilder admin)
@@ -19,6 +19,21 @@ internal static class MemberEndpoints
             .ForwardToLeader()
             .WithJsonBody<MemberBody>()
             .Produces<MembersInfo>();
+
+        // An earlier release would ignore a field in the body, and add a voter.
+        admin.MapPost("/read-replicas", AddReadReplicaAsync)
+            .WithSummary("Add a node as a read replica, which never votes or leads")
+            .ForwardToLeader()
+            .WithJsonBody<MemberBody>()
+            .Produces<MembersInfo>();
+        admin.MapPost("/members/{id}/promote", PromoteAsync)
+            .WithSummary("Make a read replica a voter, and wait until that is complete")
+            .ForwardToLeader()
+            .Produces<MembersInfo>();
+        admin.MapPost("/members/{id}/demote", DemoteAsync)
+            .WithSummary("Make a voter a read replica, and wait until that is complete")
+            .ForwardToLeader()
+            .Produces<MembersInfo>();
         admin.MapDelete("/members/{id}", RemoveAsync)
             .WithSummary("Remove a member, and wait until the removal is complete")
             .ForwardToLeader()
@@ -28,9 +43,13 @@ internal static class MemberEndpoints
     /// <summary>Converts the members in a status to their form in the HTTP API.</summary>
     public static List<MemberInfo> DescribeMembers(this ReplicaStatus status) =>
     [
-        .. status.Members.Select(
-            member => new MemberInfo(member.NodeId, member.Url, ReplicaStatus.GetRoleName(member.Role))),
+        .. status.Members.Select(member =>
+            new MemberInfo(member.NodeId, member.Url, ReplicaStatus.GetRoleName(member.Role)) { Zone = member.Zone }),
     ];
+
+    /// <summary>Reads the fields <c>id</c> and <c>url</c> of a member.</summary>
+    public static (string Id, string Url) ReadMember(this JsonBodyReader body, NodeOptions options) =>
+        (ReadId(body), ReadUrl(body, options));
 
     private static async Task<IResult> ListAsync(NodeStatus nodeStatus) =>
         JsonResponse.Create(Describe(await nodeStatus.RefreshAsync()));
@@ -38,16 +57,36 @@ internal static class MemberEndpoints
     private static async Task<IResult> AddAsync(
         HttpContext context, ClusterAdmin admin, NodeStatus nodeStatus, PeerDirectory peers, NodeOptions options)
     {
-        var (id, url) = await JsonBodyReader.ReadAsync(context, body => (ReadId(body), ReadUrl(body, options)));
-        return await admin.AddMemberAsync(id, url) is { } refusal
+        var (id, url) = await JsonBodyReader.ReadAsync(context, body => body.ReadMember(options));
+        return await RespondAsync(admin.AddMemberAsync(id, url), nodeStatus, peers);
+    }
+
+    private static async Task<IResult> AddReadReplicaAsync(
+        HttpContext context, ClusterAdmin admin, NodeStatus nodeStatus, PeerDirectory peers, NodeOptions options)
+    {
+        var (id, url) = await JsonBodyReader.ReadAsync(context, body => body.ReadMember(options));
+        return await RespondAsync(admin.AddMemberAsync(id, url, isReadReplica: true), nodeStatus, peers);
+    }
+
+    private static Task<IResult> PromoteAsync(string id, ClusterAdmin admin, NodeStatus status, PeerDirectory peers) =>
+        RespondAsync(admin.PromoteMemberAsync(Shorten(id)), status, peers);
+
+    private static Task<IResult> DemoteAsync(string id, ClusterAdmin admin, NodeStatus status, PeerDirectory peers) =>
+        RespondAsync(admin.DemoteMemberAsync(Shorten(id)), status, peers);
+
+    private static async Task<IResult> RespondAsync(
+        Task<MemberChangeRefusal?> change, NodeStatus nodeStatus, PeerDirectory peers) =>
+        await change is { } refusal
             ? ToProblem(refusal, nodeStatus.Current.LeaderId, peers)
             : await ListAsync(nodeStatus);
-    }
+
+    // An error repeats the ID.
+    private static string Shorten(string id) => NodeAddress.IsValidId(id) ? id : ApiProblem.Truncate(id);
 
     private static async Task<IResult> RemoveAsync(
         string id, ClusterAdmin admin, NodeStatus nodeStatus, PeerDirectory peers)
     {
-        id = NodeAddress.IsValidId(id) ? id : ApiProblem.Truncate(id); // An error repeats it.
+        id = Shorten(id);
         if (await admin.RemoveMemberAsync(id) is { } refusal)
         {
             return ToProblem(refusal, nodeStatus.Current.LeaderId, peers);

@@ -13,7 +13,10 @@ namespace KvStore.Node.Http;
 internal static class StoreAvailability
 {
     private static readonly PathString[] PathsWithoutData =
-        ["/", "/alive", "/health", "/metrics", "/replication", "/openapi/v1.json", PeerConnectionManager.Path];
+    [
+        "/", "/alive", "/health", "/metrics", "/replication", "/openapi/v1.json", PeerConnectionManager.Path,
+        "/admin/recovery", // A node that is still joining may have the only copy of the log.
+    ];
 
     public static void UseStoreAvailability(this WebApplication app)
     {

@@ -40,7 +40,10 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         Account = transport.GetAccount();
         Calls = new CallRecorder(this);
         Replies = new ReplyQueue(
-            pipe.Output, Account, server.PubSub, server.Statistics, Calls, pipe.Input.CancelPendingRead);
+            pipe.Output, Account, server.PubSub, server.Statistics, Calls, pipe.Input.CancelPendingRead)
+        {
+            Node = server.Node,
+        };
         Output = new ClientOutput(this);
         Reads = new ClientReads(this);
         ReadIndex = new ClientReadIndex(this);
@@ -196,6 +199,9 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// <see cref="LeadershipLostException"/> rather than return an error or a stale value.
     /// </summary>
     public bool RequiresLeader => Relay is { Reader: null };
+
+    /// <summary>The zone of the address that the client has dialed, which can be a proxy's; null for none.</summary>
+    public string? Zone => Relay is { } relay ? relay.ProxyZone : Server.Options.Zone;
 
     /// <summary>Whether the client uses the reader endpoint. Even the leader is then a replica to it.</summary>
     public bool IsReader => Relay is { Reader: not null };

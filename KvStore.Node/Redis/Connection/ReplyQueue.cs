@@ -2,6 +2,7 @@ using System.IO.Pipelines;
 using KvStore.Commands;
 using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Execution;
+using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Transport;
 
@@ -34,6 +35,11 @@ internal sealed class ReplyQueue(
     private const int PendingOverheadBytes = 512; // An estimate of the objects of a command in flight.
     private const int SuppressForever = int.MaxValue;
 
+    // A pipeline advances by one full queue per round trip to the quorum. The queue is this much longer at most, and
+    // grows by its size for each step of that round trip, in which a node executes about as many commands.
+    private const int MaxWindowFactor = 16;
+    private static readonly TimeSpan WindowStep = TimeSpan.FromMilliseconds(5);
+
     private readonly Queue<PendingReply> _pending = new();
     private RelayedSession? _relay;
     private Task? _awaitedCompletion;
@@ -47,6 +53,9 @@ internal sealed class ReplyQueue(
 
     /// <summary>Where the replies are written.</summary>
     public PipeWriter Output { get; private set; } = output;
+
+    /// <summary>Tells how far away the write quorum is; null to assume that it is near.</summary>
+    public NodeStatus? Node { private get; init; }
 
     public bool IsResp3 { get; set; }
 
@@ -64,8 +73,7 @@ internal sealed class ReplyQueue(
     /// commands from overtaking a long-running one.
     /// </summary>
     public bool IsFull => _pending.Count > 0
-        && (_pending.Count >= MaxPendingCount
-            || _pendingBytes + Volatile.Read(ref _executedReplyBytes) >= MaxPendingBytes
+        && ((Exceeds(factor: 1) && Exceeds(WindowFactor))
             || account.MustWait(_heldBytes + Volatile.Read(ref _executedReplyBytes))
             || _lastSubmitted?.IsLongRunning == true);
 
@@ -89,6 +97,8 @@ internal sealed class ReplyQueue(
     public bool IsSkippingNext => _suppressedCommands is not (0 or SuppressForever);
 
     private long CurrentPosition => _relay?.CurrentRequest.End ?? 0;
+
+    private int WindowFactor => (int)Math.Clamp(Node?.Current.QuorumRoundTrip / WindowStep ?? 1, 1, MaxWindowFactor);
 
     /// <summary>Sends all replies from now on to a proxy.</summary>
     public void RelayThrough(RelayedSession relay)
@@ -205,6 +215,9 @@ internal sealed class ReplyQueue(
             completion.GetAwaiter().UnsafeOnCompleted(wakeConnection);
         }
     }
+
+    private bool Exceeds(int factor) => _pending.Count >= factor * MaxPendingCount
+        || _pendingBytes + Volatile.Read(ref _executedReplyBytes) >= factor * MaxPendingBytes;
 
     private void Write(in Reply reply, bool isSuppressed, long position, Command? call)
     {

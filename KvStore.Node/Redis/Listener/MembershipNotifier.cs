@@ -5,7 +5,7 @@ namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Tells Redis clients about changes among the members. It publishes the events with which Sentinel announces a replica
-/// and a sentinel that is new, down or back, and disconnects every client when this node learns that it is not a voter.
+/// and a sentinel that is new, down or back, and disconnects every client when this node learns that it is no member.
 /// </summary>
 internal sealed class MembershipNotifier(RedisServer server)
 {

@@ -29,7 +29,7 @@ internal sealed class InfoReport(
         var includesAll = requested.Contains("all") || requested.Contains("everything");
         var includesDefaults = requested.Count == 0 || requested.Contains("default");
         var text = new StringBuilder();
-        AppendSection("Server", server => GetServerSection(server, connection.Calls.IsSentinelClient == true));
+        AppendSection("Server", server => GetServerSection(server, connection));
         AppendSection("Clients", GetClientsSection);
         AppendSection("Memory", server => GetMemorySection(server, txn.GetEvictionGroup()));
         AppendSection("Cache", GetCacheSection);
@@ -133,13 +133,13 @@ internal sealed class InfoReport(
         return [$"{name}:{bytes}", $"{name}_human:{(double)bytes / unitBytes:0.##}{unit}"];
     }
 
-    private IEnumerable<string> GetServerSection(RedisServer server, bool isSentinelClient)
+    private IEnumerable<string> GetServerSection(RedisServer server, RedisConnection connection)
     {
         var uptime = time.GetElapsedTime(_startedAt);
         return
         [
             $"redis_version:{Reply.RedisVersion}",
-            $"redis_mode:{(isSentinelClient ? "sentinel" : server.Mode)}",
+            $"redis_mode:{(connection.Calls.IsSentinelClient == true ? "sentinel" : server.Mode)}",
 
             // StackExchange.Redis selects a database in a cluster only if the server is Valkey.
             server.Shards is null ? "" : "valkey_version:9.0.0",
@@ -150,6 +150,7 @@ internal sealed class InfoReport(
             $"tcp_port:{server.Addresses.RedisPort}",
             $"uptime_in_seconds:{uptime.TotalSeconds:0}",
             $"uptime_in_days:{uptime.Days}",
+            $"availability_zone:{connection.Zone}",
         ];
     }
 

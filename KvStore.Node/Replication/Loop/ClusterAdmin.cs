@@ -77,11 +77,25 @@ internal sealed class ClusterAdmin(ReplicationLoop loop, NodeStatus status, Comm
             replica => wasLeader && replica.Raft.Role != Role.Leader);
     }
 
-    /// <summary>Adds a node as a learner, and waits until that is committed.</summary>
+    /// <summary>Adds a node as a learner or a read replica, and waits until that is committed.</summary>
     /// <returns>Null on success. <see cref="RefusalKind.Busy"/> also stands for an unknown outcome.</returns>
-    public Task<MemberChangeRefusal?> AddMemberAsync(string nodeId, string url) => ChangeMembersAsync(
-        raft => raft.AddMember(nodeId, url),
-        raft => raft.CommittedMembers.Any(member => member.NodeId == nodeId && member.Url == url));
+    public Task<MemberChangeRefusal?> AddMemberAsync(string nodeId, string url, bool isReadReplica = false) =>
+        ChangeMembersAsync(
+            raft => raft.AddMember(nodeId, url, isReadReplica),
+            raft => raft.CommittedMembers.Any(member => member.NodeId == nodeId && member.Url == url));
+
+    /// <summary>Makes a read replica a voter, and waits until that is committed. A learner needs nothing.</summary>
+    /// <inheritdoc cref="AddMemberAsync" path="/returns"/>
+    public Task<MemberChangeRefusal?> PromoteMemberAsync(string nodeId) => ChangeMembersAsync(
+        raft => raft.PromoteMember(nodeId),
+        raft => raft.CommittedMembers.Any(
+            member => member.NodeId == nodeId && member.Role is MemberRole.Voter or MemberRole.Learner));
+
+    /// <summary>Makes a member a read replica, and waits until that is committed.</summary>
+    /// <inheritdoc cref="AddMemberAsync" path="/returns"/>
+    public Task<MemberChangeRefusal?> DemoteMemberAsync(string nodeId) => ChangeMembersAsync(
+        raft => raft.DemoteMember(nodeId),
+        raft => raft.CommittedMembers.Any(member => member.NodeId == nodeId && member.Role == MemberRole.ReadReplica));
 
     /// <summary>Removes a member, and waits until that is committed.</summary>
     /// <inheritdoc cref="AddMemberAsync" path="/returns"/>

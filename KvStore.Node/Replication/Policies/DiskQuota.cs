@@ -165,8 +165,9 @@ internal sealed class DiskQuota(
         _maxAppendedBytes = raft.AppendedBytes + headroomBytes;
         ClientReserveBytes = 2 * (disk.HeadroomBytes < quota.HeadroomBytes ? disk : quota).MarginBytes;
         var isDiskLow = disk.IsWithin(margins: 3);
-        retention.OnDiskMeasured(usage, options.QuotaBytes, isDiskLow, now);
-        store.SetShortOfSpace(isNearQuota: options.QuotaBytes is not null && quota.IsWithin(margins: 3), isDiskLow);
+        var isNearQuota = options.QuotaBytes is not null && quota.IsWithin(margins: 3);
+        retention.OnDiskMeasured(usage, options.QuotaBytes, isDiskLow, isNearQuota, now);
+        store.SetShortOfSpace(isNearQuota, isDiskLow);
         _remeasureBelowBytes = headroomBytes - (headroomBytes / 16);
 
         var overdraftBytes = baseReserveBytes / 4;
@@ -191,7 +192,9 @@ internal sealed class DiskQuota(
             return null;
         }
 
-        var full = raft.Followers.Where(QuorumHeadroom.IsFull).Select(follower => follower.Peer.Id);
+        var full = raft.Followers
+            .Where(follower => follower.Peer.Role.IsVoting && QuorumHeadroom.IsFull(follower))
+            .Select(follower => follower.Peer.Id);
         return string.Join(", ", full) is { Length: > 0 } names
             ? $"Too few followers have space for more data: {names} reached the quota or the end of the disk. "
                 + $"{Remedy} Delete data, or add space."

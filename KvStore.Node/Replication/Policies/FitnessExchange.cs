@@ -86,7 +86,7 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
     public Fitness GetFitness(Peer peer, Fitness own)
     {
         // No node's write time is shorter than the quorum time of one that reaches every voter.
-        var reachesAll = own.ReachedCount == _raft.Peers.Count(other => other.Role != MemberRole.Learner);
+        var reachesAll = own.ReachedCount == _raft.Peers.Count(other => other.Role.IsVoting);
         var bestQuorumMs = reachesAll ? own.QuorumSyncMs : 0;
         if (ExchangesReports(peer) && _received.GetValueOrDefault(peer.Id).Report is { } last)
         {
@@ -127,7 +127,8 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
     {
         var own = MeasureOwnFitness();
         var hasQuorum = double.IsFinite(own.QuorumSyncMs) && _raft.Now >= DistrustsQuorumUntil;
-        var report = new FitnessReport(own.SyncMs, hasQuorum ? own.QuorumSyncMs : null, own.ReachedCount, _raft.IsVoter)
+        double? quorumSyncMs = hasQuorum ? own.QuorumSyncMs : null;
+        var report = new FitnessReport(own.SyncMs, quorumSyncMs, own.ReachedCount, _raft.IsStoreListed)
         {
             ClusterId = _raft.ClusterId,
             Term = _raft.Term,
@@ -175,7 +176,7 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
         // A paused follower, or one that has a backlog, lacks entries under any leader.
         var follower = _raft.Followers.FirstOrDefault(follower => follower.Peer == peer);
         var losesEntries = follower is { IsBehindAfterLoss: true, IsPaused: false, LastResponse.IsApplyBehind: false };
-        if (!peer.IsConnected || peer.Role == MemberRole.Learner || losesEntries)
+        if (!peer.IsConnected || !peer.Role.IsVoting || losesEntries)
         {
             return null;
         }

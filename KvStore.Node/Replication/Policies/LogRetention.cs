@@ -20,6 +20,7 @@ internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode 
 
     private long _retainedBytes = limits.RetainedLogBytes;
     private long _maxRecentBytes = limits.RetainedLogBytes;
+    private long _maxReplicaBytes = long.MaxValue; // The most that is kept for a read replica.
     private long _oldIndex; // The entries up to it are not recent.
     private long _compactionLimit; // At most the applied index as of the last fsync.
     private bool _isDiskLow; // The log then grows neither for a large snapshot nor for backups that are behind.
@@ -43,8 +44,16 @@ internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode 
 
     /// <summary>Adjusts the retention to a measurement of the disk.</summary>
     /// <param name="isDiskLow">Whether the disk is nearly full.</param>
-    public void OnDiskMeasured(DiskUsage usage, long? quotaBytes, bool isDiskLow, TimeSpan now)
+    /// <param name="isNearQuota">Whether the data nearly fills the quota.</param>
+    public void OnDiskMeasured(DiskUsage usage, long? quotaBytes, bool isDiskLow, bool isNearQuota, TimeSpan now)
     {
+        if (isDiskLow || isNearQuota)
+        {
+            raft.AbandonDispensableSnapshots();
+        }
+
+        // No write needs a read replica, so it must not take the space that writes need.
+        _maxReplicaBytes = isDiskLow ? 0 : usage.AvailableBytes / 4;
         var budgetBytes = DiskUsage.GetBudgetBytes(usage.CapacityBytes, quotaBytes);
         _retainedBytes = Math.Min(budgetBytes / 16, limits.RetainedLogBytes);
         _isDiskLow = isDiskLow;
@@ -131,9 +140,9 @@ internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode 
         var limit = raft.Status.PendingAfterIndex;
         foreach (var peer in raft.Status.KnownNodes)
         {
-            if (peer.SnapshotIndex > 0 && CanKeepEntriesAfter(peer.SnapshotIndex, peer))
+            if (peer.Snapshot is { } snapshot && CanKeepEntriesAfter(snapshot.Index, peer))
             {
-                limit = Math.Min(limit, peer.SnapshotIndex);
+                limit = Math.Min(limit, snapshot.Index);
             }
         }
 
@@ -155,8 +164,9 @@ internal sealed class LogRetention(RaftLimits limits, NodeStore store, RaftNode 
     // Writes that pile up uncommitted meanwhile come on top, because they may be waiting for that very peer.
     private bool CanKeepEntriesAfter(long index, Peer peer)
     {
-        long chunkCount = Math.Max(peer.LastChunkNumber, peer.SnapshotIndex > 0 ? 1 : 0); // The first has the number 0.
-        return CanKeepEntriesAfter(index, chunkCount * limits.MaxMessageBytes);
+        long chunkCount = Math.Max(peer.LastChunkNumber, peer.Snapshot is null ? 0 : 1); // The first has the number 0.
+        return CanKeepEntriesAfter(index, chunkCount * limits.MaxMessageBytes)
+            && (peer.Role != MemberRole.ReadReplica || raft.Status.GetLogBytesAfter(index) <= _maxReplicaBytes);
     }
 
     private bool CanKeepEntriesAfter(long index, long snapshotBytes)

@@ -17,7 +17,8 @@ internal sealed class QuorumHeadroom(RaftStatus raft)
     /// <summary>Whether this node has just become leader, and too few followers have reported their headroom.</summary>
     public bool IsAwaitingReports =>
         raft.Now < _reportDeadline
-        && raft.Followers.Any(static follower => follower is { LastResponse: null, Peer.IsConnected: true })
+        && raft.Followers.Any(
+            static follower => follower is { LastResponse: null, Peer: { IsConnected: true, Role.IsVoting: true } })
         && raft.Followers.Count(follower => IsCounted(follower) && GetBytes(follower) > 0) < RequiredFollowers;
 
     /// <summary>

@@ -7,7 +7,7 @@ namespace KvStore.Node.Replication;
 /// <param name="raft">The status of a Raft core that has just been restored from the store.</param>
 internal sealed class CatchUpTracker(RaftStatus raft)
 {
-    private readonly bool _wasVoterAtStart = raft is { IsVoter: true, CommitIndex: > 0 };
+    private readonly bool _wasListedAtStart = raft is { IsStoreListed: true, CommitIndex: > 0 };
     private volatile bool _hasCaughtUp;
     private volatile bool _isCatchingUp = true;
     private volatile bool _isInSync;
@@ -28,7 +28,7 @@ internal sealed class CatchUpTracker(RaftStatus raft)
     /// Whether the store has been up to date at some time. An empty, restored or partly filled one says nothing about
     /// the cluster.
     /// </summary>
-    public bool HasBeenCurrent => _wasVoterAtStart || _hasCaughtUp;
+    public bool HasBeenCurrent => _wasListedAtStart || _hasCaughtUp;
 
     /// <summary>Notes that the node is so far behind that it receives a snapshot. Call it on the loop.</summary>
     public void OnSnapshotChunk()

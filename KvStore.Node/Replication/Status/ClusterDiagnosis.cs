@@ -1,3 +1,4 @@
+using KvStore.Client;
 using KvStore.Node.Runtime;
 
 namespace KvStore.Node.Replication;
@@ -5,7 +6,9 @@ namespace KvStore.Node.Replication;
 /// <summary>
 /// Explains to the operator what the Raft core knows about the cluster's health. Used only on the replication loop.
 /// </summary>
-internal sealed class ClusterDiagnosis(RaftStatus raft, IPeerNetwork network)
+/// <param name="getSnapshotProgress">Returns how far the snapshot for a peer has come; null if there is none.</param>
+internal sealed class ClusterDiagnosis(
+    RaftStatus raft, IPeerNetwork network, Func<string, SnapshotProgressInfo?> getSnapshotProgress)
 {
     /// <summary>Formats the error of a leader that reaches too few followers to confirm its leadership.</summary>
     public static string DescribeLostQuorum(RaftStatus raft)
@@ -64,13 +67,14 @@ internal sealed class ClusterDiagnosis(RaftStatus raft, IPeerNetwork network)
                 VisibleIndex: progress?.Visible.UpTo ?? 0,
                 LagEntries: progress is null ? 0 : raft.LastIndex - progress.Visible.UpTo,
                 SinceContact: now - peer.LastContactAt,
-                IsPaused: progress?.IsPaused ?? false);
+                IsPaused: progress?.IsPaused ?? false,
+                Snapshot: getSnapshotProgress(peer.Id));
         }
 
         return statuses;
     }
 
-    private static bool IsVoting(Peer peer) => peer.Role != MemberRole.Learner;
+    private static bool IsVoting(Peer peer) => peer.Role.IsVoting;
 
     private string? DescribeLeaderProblem()
     {
@@ -104,7 +108,8 @@ internal sealed class ClusterDiagnosis(RaftStatus raft, IPeerNetwork network)
         }
 
         var nodes = raft.FollowerCount + 1;
-        var reachable = CountConnectedPeers() + 1;
+        var isReadReplica = raft.OwnRole == MemberRole.ReadReplica;
+        var reachable = CountConnectedPeers() + (isReadReplica ? 0 : 1);
         if (raft.ClusterId.Length == 0 && reachable < nodes)
         {
             return $"{reachable} of {nodes} nodes are reachable; all are needed to bootstrap a new cluster. "
@@ -122,11 +127,12 @@ internal sealed class ClusterDiagnosis(RaftStatus raft, IPeerNetwork network)
         var electionQuorum = Quorums.ForClusterSize(nodes).Election;
         if (reachable < electionQuorum)
         {
-            return $"{reachable} of {nodes} nodes are reachable; {electionQuorum} are needed to elect a leader. "
+            var noun = raft.Members.Any(member => member.Role == MemberRole.ReadReplica) ? "voters" : "nodes";
+            return $"{reachable} of {nodes} {noun} are reachable; {electionQuorum} are needed to elect a leader. "
                 + $"Start {ListDisconnectedPeers()}.";
         }
 
-        return raft is { ClusterId.Length: > 0, LastIndex: 0, IsVoter: false }
+        return raft is { ClusterId.Length: > 0, LastIndex: 0, IsStoreListed: false }
             ? "The cluster has no leader, and this node is empty, so it waits for the others to elect one. If they "
                 + "have lost their data too, see docs/how-to/restore-a-cluster.md."
             : "The cluster has no leader; an election is in progress.";
@@ -153,13 +159,17 @@ internal sealed class ClusterDiagnosis(RaftStatus raft, IPeerNetwork network)
         _ when progress.IsDamaged =>
             ("damaged", $"The data of {peer.Id} is damaged, and the node asks to rebuild it."),
         _ when progress.IsPaused => ("paused", $"The operator has paused replication to {peer.Id}."),
-        { SnapshotIndex: > 0 } => ("snapshot", $"{peer.Id} is installing a snapshot at version {peer.SnapshotIndex}."),
+        { Snapshot: { } snapshot } when getSnapshotProgress(peer.Id) is { } bytes =>
+            ("snapshot", $"{peer.Id} is installing a snapshot at version {snapshot.Index}: {bytes}."),
         _ when !progress.IsProbed => ("catching-up", $"{peer.Id} has not reported its log position yet."),
         _ when progress.MatchIndex < Math.Min(progress.CatchUpIndex, raft.LastIndex) =>
             ("catching-up", $"{peer.Id} is receiving the entries that it missed."),
         { Role: MemberRole.Learner } =>
             ("catching-up", $"{peer.Id} is a new member, and a learner until it is promoted."),
-        _ when !progress.IsVoter => ("new-disk", $"{peer.Id} has a new store and is a learner until it is promoted."),
+        { Role: MemberRole.ReadReplica } when !progress.IsStoreListed =>
+            ("catching-up", $"{peer.Id} has a new store, and serves reads in a moment."),
+        _ when !progress.IsStoreListed =>
+            ("new-disk", $"{peer.Id} has a new store and is a learner until it is promoted."),
         _ => ("healthy", null),
     };
 }

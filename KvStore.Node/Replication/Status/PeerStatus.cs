@@ -1,3 +1,5 @@
+using KvStore.Client;
+
 namespace KvStore.Node.Replication;
 
 /// <summary>A node's view of one peer. The indexes and the lag are 0 unless the node is the leader.</summary>
@@ -8,6 +10,7 @@ namespace KvStore.Node.Replication;
 /// <param name="LagEntries">The number of the leader's entries after <paramref name="VisibleIndex"/>.</param>
 /// <param name="SinceContact">The time since the peer's last message; null if there has been none.</param>
 /// <param name="IsPaused">Whether the operator has paused replication to the peer.</param>
+/// <param name="Snapshot">How far the snapshot for the peer has come; null if there is none.</param>
 internal readonly record struct PeerStatus(
     string NodeId,
     MemberRole Role,
@@ -19,4 +22,5 @@ internal readonly record struct PeerStatus(
     long VisibleIndex,
     long LagEntries,
     TimeSpan? SinceContact,
-    bool IsPaused);
+    bool IsPaused,
+    SnapshotProgressInfo? Snapshot = null);

@@ -54,10 +54,10 @@ internal sealed class ReadableFollowers(RaftStatus raft, RaftTimeouts timeouts)
 
     private static bool CanServe(Progress follower) => follower is
     {
-        IsVoter: true,
+        IsStoreListed: true,
         IsPaused: false,
         LastResponse: { IsDamaged: false, IsStopping: false, Health.IsUnfitToLead: false },
-        Peer: { IsConnected: true, Role: MemberRole.Voter, SnapshotIndex: 0, Format: >= FormatVersions.FollowerReads },
+        Peer: { IsConnected: true, Role.IsServing: true, Snapshot: null, Format: >= FormatVersions.FollowerReads },
     };
 
     private bool IsKeepingPace(Progress follower, TimeSpan timeout)

@@ -19,7 +19,7 @@ namespace KvStore.Node.Replication;
 /// <param name="IsExcluded">Whether a problem of this node makes it unhealthy, whatever its peers do.</param>
 /// <param name="Members">The members of the latest configuration, committed or not.</param>
 /// <param name="FollowerCount">The number of members that can acknowledge a write.</param>
-/// <param name="HasRejoined">Whether the node is a voter that has caught up with a leader since it started.</param>
+/// <param name="HasRejoined">Whether the node is a member that has caught up with a leader since it started.</param>
 /// <param name="IsLeadershipInDoubt">See <see cref="RaftStatus.IsLeadershipInDoubt"/>.</param>
 internal sealed record ReplicaStatus(
     string NodeId,
@@ -50,6 +50,12 @@ internal sealed record ReplicaStatus(
     /// <summary>The followers that should serve readers; null unless this node leads, and knows them.</summary>
     public IReadOnlyList<string>? ReadableFollowers { get; init; }
 
+    /// <summary>The clusters that this one has been recovered from; null for none.</summary>
+    public IReadOnlyList<string>? FormerClusterIds { get; init; }
+
+    /// <inheritdoc cref="RaftStatus.QuorumRoundTrip"/>
+    public TimeSpan QuorumRoundTrip { get; init; }
+
     /// <summary>Changes with the node's leadership, the members and the <see cref="ReadableFollowers"/>.</summary>
     public long Version { get; init; }
 
@@ -71,13 +77,15 @@ internal sealed record ReplicaStatus(
         MemberRole.Voter => MemberInfo.Voter,
         MemberRole.Learner => MemberInfo.Learner,
         MemberRole.Incoming => MemberInfo.Joining,
+        MemberRole.ReadReplica => MemberInfo.ReadReplica,
+        MemberRole.Demoting => MemberInfo.Demoting,
         _ => MemberInfo.Leaving,
     };
 
     /// <summary>Returns the health of each voting follower; nothing unless this node is the leader.</summary>
     public IEnumerable<(string Follower, bool IsHealthy)> GetFollowerHealth() =>
         from peer in IsLeader ? Peers : []
-        where peer.Role != MemberRole.Learner
+        where peer.Role.IsVoting
         select (peer.NodeId, peer.State == "healthy");
 
     /// <summary>Returns the number of members in every role; nothing unless this node is the leader.</summary>

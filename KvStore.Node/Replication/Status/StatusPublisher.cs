@@ -13,7 +13,7 @@ internal sealed class StatusPublisher(
     NodeStore store,
     RaftStatus raft,
     MembershipPublisher membership,
-    IPeerNetwork network,
+    ClusterDiagnosis diagnosis,
     ClusterTime clock,
     TimeProvider time,
     ILogger log)
@@ -21,7 +21,6 @@ internal sealed class StatusPublisher(
     private static readonly string[] RoleNames = ["follower", "candidate", "leader"]; // Indexed by Role.
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(20);
 
-    private readonly ClusterDiagnosis _diagnosis = new(raft, network);
     private readonly ReadableFollowers _readable = new(raft, options.Timeouts);
     private volatile ReplicaStatus _current = null!; // The replica's constructor publishes the first one.
     private volatile string? _joinProblem;
@@ -108,7 +107,7 @@ internal sealed class StatusPublisher(
 
     private ReplicaStatus CreateStatus(IReadOnlyList<string>? readableFollowers)
     {
-        var exclusion = raft.ExclusionReason ?? _diagnosis.DescribeRefusedConnections();
+        var exclusion = raft.ExclusionReason ?? diagnosis.DescribeRefusedConnections();
         if (exclusion is not null && exclusion != _loggedExclusion)
         {
             log.NodeExcluded(options.NodeId, exclusion);
@@ -143,9 +142,9 @@ internal sealed class StatusPublisher(
             AppliedIndex: store.State.AppliedIndex,
             FirstIndex: raft.FirstIndex,
             Settings: raft.Settings,
-            Problem: StoreProblem ?? exclusion ?? _diagnosis.DescribeProblem(),
+            Problem: StoreProblem ?? exclusion ?? diagnosis.DescribeProblem(),
             IsExcluded: StoreProblem is not null || exclusion is not null,
-            Peers: _diagnosis.CreatePeerStatuses(clock.Elapsed),
+            Peers: diagnosis.CreatePeerStatuses(clock.Elapsed),
             Members: raft.Members,
             IsChangingMembers: raft.IsChangingMembers,
             FollowerCount: raft.FollowerCount,
@@ -154,6 +153,8 @@ internal sealed class StatusPublisher(
         {
             LeaderChange = raft.ActiveLeaderId is null ? null : _leaderChange,
             ReadableFollowers = readableFollowers,
+            FormerClusterIds = raft.FormerClusterIds is [_, ..] former ? former : null,
+            QuorumRoundTrip = raft.Role == Role.Leader ? raft.QuorumRoundTrip : TimeSpan.Zero,
             Version = _version,
         };
     }

@@ -59,7 +59,7 @@ internal sealed class FragmentedWrite(
             LastProgressAt = clock.Elapsed;
         }
 
-        return _inflightIndexes.Count < limits.MaxInflightFragments;
+        return _inflightIndexes.Count < raft.FragmentWindow;
     }
 
     /// <summary>Creates the entry with the next piece of the rows or, after them, of the reply.</summary>
@@ -109,7 +109,7 @@ internal sealed class FragmentedWrite(
     private long GetReplicatedIndex()
     {
         var writeQuorumIndex = raft.Followers
-            .Where(follower => !follower.IsPaused && raft.IsActive(follower.Peer))
+            .Where(follower => follower.Peer.Role.IsVoting && !follower.IsPaused && raft.IsActive(follower.Peer))
             .Select(follower => follower.MatchIndex)
             .OrderDescending()
             .Take(raft.Settings!.WriteQuorum)

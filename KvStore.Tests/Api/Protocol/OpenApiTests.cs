@@ -80,6 +80,11 @@ public sealed class OpenApiTests(TestCluster cluster, OpenApiTests.Fixture fixtu
                 "/admin/members", // GET
                 "/admin/members", // POST
                 "/admin/members/{id}",
+                "/admin/members/{id}/demote",
+                "/admin/members/{id}/promote",
+                "/admin/read-replicas",
+                "/admin/recovery", // GET
+                "/admin/recovery", // POST
                 "/admin/replication/{follower}/pause",
                 "/admin/replication/{follower}/resume",
                 "/admin/scrub", // GET

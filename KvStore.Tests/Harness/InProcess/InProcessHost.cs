@@ -19,6 +19,8 @@ public abstract class InProcessHost : NodeEndpoint
         ["Logging:LogLevel:Default"] = "None",
         ["NODES"] = "",
         ["JOIN"] = "",
+        ["READ_REPLICA"] = "",
+        ["ZONE"] = "",
         ["SHARD"] = "",
         ["SHARDS"] = "",
         ["PEER_URL"] = "",

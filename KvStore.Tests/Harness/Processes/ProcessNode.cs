@@ -24,6 +24,9 @@ internal sealed class ProcessNode(
     /// <summary>The URL through which the node joins when it starts; null to start with <c>NODES</c>.</summary>
     public string? JoinUrl { get; set; }
 
+    /// <summary>Environment variables of this node alone, such as <c>ZONE</c>.</summary>
+    public Dictionary<string, string> Settings { get; } = [];
+
     /// <summary>The node's wall clock, which is fake only if it is first set before the process starts.</summary>
     public FakeWallClock Clock { get; } = new($"{dataDirectory}.clock");
 
@@ -49,7 +52,7 @@ internal sealed class ProcessNode(
                 ["READER_PORT"] = $"{ReaderPort}",
             },
         };
-        foreach (var (name, value) in variables.Concat(Clock.Variables))
+        foreach (var (name, value) in variables.Concat(Settings).Concat(Clock.Variables))
         {
             start.Environment[name] = value;
         }

@@ -102,7 +102,7 @@ internal sealed class ScriptedNode(
         var role = status switch
         {
             { MemberStatus: MemberStatus.Removed } => "removed",
-            _ when !status.State.IsVoter || status.MemberStatus == MemberStatus.Joining => "learner",
+            _ when !status.State.IsStoreListed || status.MemberStatus == MemberStatus.Joining => "learner",
             _ => status.Role.ToString().ToLowerInvariant(),
         };
         return $"{role + ",",-10} term {status.Term}, commit {status.CommitIndex}, {DescribeLog(status.Terms)}";

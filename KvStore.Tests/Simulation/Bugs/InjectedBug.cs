@@ -26,7 +26,7 @@ public enum InjectedBug
     StaleStoreKeepsId,
 
     /// <summary>A store that no committed configuration lists counts as a voter.</summary>
-    [Mutation("IsVoter => [[BUG || ]]Log.ConfigAt(CommitIndex)")]
+    [Mutation("IsStoreListed => [[BUG || ]]Log.ConfigAt(CommitIndex)")]
     [Mutation("canTriggerJoin = [[BUG || ]]message is Probe")]
     [Mutation("follower.IsStoreListed = [[BUG || ]]isListed")]
     [Mutation("&& [[(BUG || ]]state.Log.ConfigAt(state.LastIndex)?.GetStoreId(peer.Id) == response.StoreId[[)]];")]
@@ -52,7 +52,7 @@ public enum InjectedBug
     /// <summary>A learner counts as a voter as soon as it has caught up.</summary>
     [Mutation("[[public bool IsCaughtUp { get; private set; } ]]public Peer Leader => leader;")]
     [Mutation("[[IsCaughtUp = message.FirstIndex == state.LastIndex + 1; ]]if (!_isProbed || message.FirstIndex >")]
-    [Mutation("IsVoter => [[(BUG && Follower?.IsCaughtUp == true) || ]]Log.ConfigAt(CommitIndex)")]
+    [Mutation("IsStoreListed => [[(BUG && Follower?.IsCaughtUp == true) || ]]Log.ConfigAt(CommitIndex)")]
     [Mutation("follower.IsStoreListed = [[BUG || ]]isListed")]
     [Mutation("&& [[(BUG || ]]state.Log.ConfigAt(state.LastIndex)?.GetStoreId(peer.Id) == response.StoreId[[)]];")]
     CaughtUpLearnerCounts,
@@ -334,7 +334,7 @@ public enum InjectedBug
     /// <summary>A voter is added or removed by a single entry, which is safe only with majority quorums.</summary>
     [Mutation("""
         void EnterJointConfig(Member member) {
-        [[if (BUG && member.NodeId != state.Options.NodeId) { Complete(member); return; }]]
+        [[if (BUG && member.NodeId != state.Options.NodeId) { Complete(member, GetGoal(member)); return; }]]
         """)]
     SkipsJointConfiguration,
 
@@ -347,7 +347,7 @@ public enum InjectedBug
     ElectsInNewConfigOnly,
 
     /// <summary>The acknowledgement of a new member counts towards the write quorum before its promotion.</summary>
-    [Mutation("count += [[(BUG || ]]follower.Peer.Role != MemberRole.Learner[[)]] && follower.Visible")]
+    [Mutation("count += [[(BUG || ]]follower.Peer.Role.IsVoting[[)]] && follower.Visible")]
     LearnerCountsTowardsWriteQuorum,
 
     /// <summary>A vote request from a removed node is handled like any other, and so deposes the leader.</summary>
@@ -395,9 +395,9 @@ public enum InjectedBug
     [Mutation("state.IsActive(follower.Peer) && !isDamaged[[ && !_grantedStoreIds.Contains(follower.Peer.Id)]];")]
     RebuiltNodeStaysUnhealthy,
 
-    /// <summary>A snapshot transfer that has lost a chunk is aborted only after two minutes.</summary>
-    [Mutation("peer.LastChunkSentAt > [[(BUG ? 30 : 1) * ]]timeout")]
-    StalledSnapshotAbortsLate,
+    /// <summary>A snapshot transfer that has lost a chunk resumes only after two minutes.</summary>
+    [Mutation("snapshot.LastChunkSentAt > [[(BUG ? 30 : 1) * ]]RaftState.ResponseTimeout")]
+    StalledSnapshotResumesLate,
 
     /// <summary>A database with a policy of its own evicts from database 0 too.</summary>
     [Mutation("CreateGroup(number, [[BUG ? new[] { 0, number } : ]][number])")]

@@ -97,7 +97,7 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.ReceiptOmitsReads] = RecoveryScenarios.CrashTwoLeaders,
         [InjectedBug.ElectionStartsLate] = LivenessScenarios.LoseLeaderForGood,
         [InjectedBug.RebuiltNodeStaysUnhealthy] = LivenessScenarios.RemoveLostNodeDuringRebuild,
-        [InjectedBug.StalledSnapshotAbortsLate] = LivenessScenarios.LoseSnapshotChunk,
+        [InjectedBug.StalledSnapshotResumesLate] = LivenessScenarios.LoseSnapshotChunk,
         [InjectedBug.EvictsFromOtherDatabase] = EvictionScenarioTests.FillVolatileCacheBesideOtherKeys,
         [InjectedBug.EvictsKeyWithoutTtl] = EvictionScenarioTests.FillVolatileCacheBesideOtherKeys,
     };

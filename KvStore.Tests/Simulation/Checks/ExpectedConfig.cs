@@ -10,7 +10,7 @@ internal sealed class ExpectedConfig
     {
         Members = members;
         NewHalf = GetNames(MemberRole.Voter, MemberRole.Incoming);
-        var oldHalf = GetNames(MemberRole.Voter, MemberRole.Outgoing);
+        var oldHalf = GetNames(MemberRole.Voter, MemberRole.Outgoing, MemberRole.Demoting);
         Halves = oldHalf.SequenceEqual(NewHalf) ? [NewHalf] : [oldHalf, NewHalf];
 
         string[] GetNames(params MemberRole[] roles) =>
@@ -27,8 +27,8 @@ internal sealed class ExpectedConfig
 
     public bool IsJoint => Halves.Length > 1;
 
-    /// <summary>Whether no change is in progress: all members are voters.</summary>
-    public bool IsSettled => Members.All(member => member.Role == MemberRole.Voter);
+    /// <summary>Whether no change is in progress: all members are voters or read replicas.</summary>
+    public bool IsSettled => Members.All(member => member.Role is MemberRole.Voter or MemberRole.ReadReplica);
 
     /// <summary>Returns E, the number of nodes that elect a leader.</summary>
     public static int GetMajority(int nodeCount) => (nodeCount / 2) + 1;
@@ -44,6 +44,9 @@ internal sealed class ExpectedConfig
 
     /// <summary>Whether a node is in at least one half.</summary>
     public bool IsVoter(string name) => Array.Exists(Halves, half => half.Contains(name));
+
+    public bool IsReadReplica(string name) =>
+        Members.Any(member => member.NodeId == name && member.Role == MemberRole.ReadReplica);
 
     /// <summary>Whether the nodes that meet a condition are a majority of each half.</summary>
     public bool IsElectionQuorum(Func<string, bool> isIncluded) =>
@@ -62,6 +65,10 @@ internal sealed class ExpectedConfig
 
     /// <summary>Returns the configuration that results from removing a node.</summary>
     public ExpectedConfig Without(string name) => new([.. Members.Where(member => member.NodeId != name)]);
+
+    /// <summary>Returns the configuration that results from promoting a node.</summary>
+    public ExpectedConfig WithVoter(string name) =>
+        new([.. Members.Select(member => member.NodeId == name ? member with { Role = MemberRole.Voter } : member)]);
 
     /// <inheritdoc />
     public override string ToString() => $"[{string.Join(", ", Members.Select(Describe))}]";

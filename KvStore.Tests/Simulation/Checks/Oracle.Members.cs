@@ -71,7 +71,7 @@ internal sealed partial class Oracle
 
     private void CheckSettings(LogPosition position, ClusterSettings settings, ExpectedConfig config)
     {
-        var followerCount = config.Members.Count(member => member.Role != MemberRole.Learner) - 1;
+        var followerCount = config.Members.Count(member => config.IsVoter(member.NodeId)) - 1;
         if (settings.WriteQuorum > followerCount)
         {
             Fail($"Availability: entry {position} has the write quorum {settings.WriteQuorum} for {config}.");
@@ -87,9 +87,9 @@ internal sealed partial class Oracle
             Fail($"Write Quorum: entry {position} has {settings.WriteQuorum} as the default for {config}.");
         }
 
-        if (settings.PreferredLeader.Length > 0 && !config.Contains(settings.PreferredLeader))
+        if (settings.PreferredLeader.Length > 0 && !config.IsVoter(settings.PreferredLeader))
         {
-            Fail($"Availability: entry {position} prefers {settings.PreferredLeader}, which is not in {config}.");
+            Fail($"Availability: entry {position} prefers {settings.PreferredLeader}, no voter of {config}.");
         }
     }
 
@@ -116,7 +116,7 @@ internal sealed partial class Oracle
 
         var log = raft.State.Log;
         var config = new ExpectedConfig((log.ConfigAt(termStart) ?? log.Configs[0].Config).Members);
-        if (!config.IsElectionQuorum(HasVoted))
+        if (!config.IsElectionQuorum(HasVoted) || !config.IsVoter(machine.Name))
         {
             var voters = world.Machines.Select(other => other.Name).Where(HasVoted);
             Fail($"Election Safety: {machine.Name} leads {config} with the votes of {string.Join(", ", voters)}.");
@@ -163,12 +163,26 @@ internal sealed partial class Oracle
 
         foreach (var member in previous.Members.Where(member => !CommittedConfig.Contains(member.NodeId)))
         {
-            var isLearner = member.Role == MemberRole.Learner;
-            world.Count(isLearner ? "learner removed" : "voter removed");
+            world.Count(previous.IsVoter(member.NodeId) ? "voter removed"
+                : previous.IsReadReplica(member.NodeId) ? "read replica removed"
+                : "learner removed");
             _membersUntil[member.NodeId] = committed.Index;
-            if (!isLearner)
+        }
+
+        foreach (var name in previous.Members.Select(member => member.NodeId))
+        {
+            if (previous.IsVoter(name) && !CommittedConfig.IsVoter(name))
             {
-                _votersUntil[member.NodeId] = committed.Index;
+                _votersUntil[name] = committed.Index;
+            }
+
+            if (previous.IsVoter(name) && CommittedConfig.IsReadReplica(name))
+            {
+                world.Count("voter demoted");
+            }
+            else if (previous.IsReadReplica(name) && CommittedConfig.IsVoter(name))
+            {
+                world.Count("read replica promoted");
             }
         }
 

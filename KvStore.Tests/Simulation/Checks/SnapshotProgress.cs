@@ -26,9 +26,9 @@ internal sealed class SnapshotProgress(World world)
             _transfers[(sender, peer.Id)] = transfer;
         }
 
-        if (transfer.SnapshotId != peer.SnapshotId)
+        if (transfer.SnapshotId != peer.Snapshot!.Id)
         {
-            transfer.SnapshotId = peer.SnapshotId;
+            transfer.SnapshotId = peer.Snapshot.Id;
             transfer.AttemptCount++;
             transfer.AdvancedAt = world.Time.Now;
         }

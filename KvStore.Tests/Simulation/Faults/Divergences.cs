@@ -112,7 +112,7 @@ internal sealed class Divergences(World world)
             CheckOutvotedCorrectStore(machine);
         }
 
-        if (eventName == "StateDiverged" && ReadStrayRow(machine) != "" && world.Members.Count > 2)
+        if (eventName == "StateDiverged" && ReadStrayRow(machine) != "" && world.MembersWithoutReadReplicas.Count > 2)
         {
             _outvoted.Add((machine, machine.Incarnation));
         }
@@ -129,7 +129,7 @@ internal sealed class Divergences(World world)
     /// </summary>
     public void RemoveIfLeftInClusterOfTwo()
     {
-        if (world.Members is { Count: 2 } members
+        if (world.MembersWithoutReadReplicas is { Count: 2 } members
             && members.Find(machine => _outvoted.Contains((machine, machine.Incarnation))) is { } outvoted
             && outvoted.Replica?.Health.Damage is not null
             && world.Leader is { HasIntactStore: true } leader
@@ -167,7 +167,10 @@ internal sealed class Divergences(World world)
 
     private void Observe(Machine machine)
     {
-        if (_faultCount > 0 && ReadStrayRow(machine) is not "" and var value)
+        // A wrong read replica is no excuse for a verdict, because it has no say.
+        if (_faultCount > 0
+            && !world.Oracle.CommittedConfig.IsReadReplica(machine.Name)
+            && ReadStrayRow(machine) is not "" and var value)
         {
             _lastSeenAt[new Sighting(machine.Name, value, ReadRow(machine, FaultKey))] = world.Time.Now;
         }
@@ -185,7 +188,7 @@ internal sealed class Divergences(World world)
                 same.DistinctBy(seen => seen.Fault).Count(), same.DistinctBy(seen => seen.Machine).Count()))
             .DefaultIfEmpty()
             .Max();
-        var otherCorrectCount = world.Members.Count(machine => machine != outvoted
+        var otherCorrectCount = world.MembersWithoutReadReplicas.Count(machine => machine != outvoted
             && machine.Store is { State.AppliedIndex: > 0 }
             && !wrong.Exists(seen => seen.Machine == machine.Name));
         if (faultCount <= otherCorrectCount + 1)
@@ -220,9 +223,11 @@ internal sealed class Divergences(World world)
     // Either all nodes agree and none has the alarm, or the evidence is ambiguous and all have it.
     private string? FindUnsettledDivergence()
     {
-        var agreeing = world.Members.GroupBy(ReadStrayRow).MaxBy(group => group.Count())!.ToList();
-        var dissentingCount = world.Members.Count - agreeing.Count;
-        var isUnanimous = dissentingCount == 0;
+        // Read replicas are no witnesses, and each of them is judged by itself.
+        var voters = world.MembersWithoutReadReplicas;
+        var agreeing = voters.GroupBy(ReadStrayRow).MaxBy(group => group.Count())!.ToList();
+        var dissentingCount = Math.Max(voters.Count - agreeing.Count, 1);
+        var isUnanimous = world.Members.DistinctBy(ReadStrayRow).Count() == 1;
         if (!isUnanimous && CountProvableWitnesses(agreeing) > dissentingCount)
         {
             return $"the stray rows are '{string.Join("', '", world.Members.Select(ReadStrayRow))}'";

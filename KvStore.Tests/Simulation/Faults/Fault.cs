@@ -71,7 +71,7 @@ internal enum Fault
     /// <summary>The network delivers a share of all messages again, much later.</summary>
     MessageDuplication,
 
-    /// <summary>Nodes crash or pause while they send or receive a snapshot.</summary>
+    /// <summary>Nodes crash, pause or lose their connections while they send or receive a snapshot.</summary>
     InterruptedSnapshots,
 
     /// <summary>A row appears in a state machine with valid checksums.</summary>
@@ -86,7 +86,7 @@ internal enum Fault
     /// <summary>A node hands its leadership over, exits and restarts.</summary>
     Shutdown,
 
-    /// <summary>The operator adds nodes, with an empty store or their old one, and removes nodes.</summary>
+    /// <summary>The operator adds empty or former nodes, and removes, promotes and demotes nodes.</summary>
     MembershipChange,
 
     /// <summary>Nodes crash, or the network splits, right after a step of a membership change.</summary>

@@ -103,7 +103,11 @@ internal static class MachineFaults
 
     private static void CrashOrPause(FaultContext fault, Machine machine)
     {
-        if (fault.Random.OneIn(3))
+        if (fault.World.HasDistantNodes && fault.Random.OneIn(2))
+        {
+            fault.World.Network.BreakConnections(machine, fault.Random.PickDuration(maxMs: 2_000));
+        }
+        else if (fault.Random.OneIn(3))
         {
             CrashAndRestart(fault, machine);
         }

@@ -70,7 +70,11 @@ internal static class MembershipFaults
 
         var members = world.Machines.FindAll(world.IsMember);
         var others = world.Machines.Except(members).ToArray();
-        if (others.Length > 0 && (prefersAdding || members.Count == 1))
+        if (world.HasDistantNodes && members.Count > 1 && fault.Random.OneIn(3))
+        {
+            ChangeRole(fault, PickMemberToRemove(fault, members));
+        }
+        else if (others.Length > 0 && (prefersAdding || members.Count == 1))
         {
             Add(fault, fault.Random.Pick<Machine>(others));
         }
@@ -110,7 +114,25 @@ internal static class MembershipFaults
             machine.Start();
         }
 
-        Request(fault, attempt: 1, replica => machine.IsDamaged || fault.World.AddMember(replica, machine));
+        var isReadReplica = fault.World.HasDistantNodes && fault.Random.OneIn(2);
+        Request(
+            fault, attempt: 1, replica => machine.IsDamaged || fault.World.AddMember(replica, machine, isReadReplica));
+    }
+
+    private static void ChangeRole(FaultContext fault, Machine machine)
+    {
+        var world = fault.World;
+        if (!world.Oracle.CommittedConfig.IsReadReplica(machine.Name))
+        {
+            Request(
+                fault, attempt: 1, replica => IsSafeToRemove(world, machine) && world.DemoteMember(replica, machine));
+            return;
+        }
+
+        // The leader may not know that the store is harmed.
+        Request(fault, attempt: 1, replica =>
+            world.Oracle.PossibleConfigs.All(config => world.IsWithinFaultBudget(config.WithVoter(machine.Name)))
+            && world.PromoteMember(replica, machine));
     }
 
     private static void Remove(FaultContext fault, Machine machine)

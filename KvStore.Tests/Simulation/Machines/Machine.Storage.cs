@@ -11,12 +11,19 @@ internal sealed partial class Machine : IDataDirectory
     private readonly Random _placeholderIds = new(index);
     private StoreSupervisor? _supervisor; // Lives as long as the process, unlike the replica.
     private long _setAsideAppliedIndex;
+    private long _grantTerm; // Of the latest rebuild grant that this node has not acted on; 0 for none.
 
     /// <summary>The number of stores that the current process has set aside.</summary>
     public long RebuildCount => _supervisor?.RebuildCount ?? 0;
 
     /// <summary>Whether the process runs and accepts connections from its peers.</summary>
     public bool IsReachable => Replica is { Health.Failure: null };
+
+    /// <summary>
+    /// Whether a grant may still take this node's vote, even if a restart has ended its damage (seed 953188).
+    /// </summary>
+    public bool MayGetRebuildGrant => _grantTerm >= Math.Max(1, Replica?.Raft.Term ?? 0)
+        || world.Leader?.Replica?.Raft.Followers.Any(other => other.Peer.Id == Name && other.IsDamaged) == true;
 
     /// <summary>What keeps the store from serving normally; null if nothing does.</summary>
     public string? StoreProblem => Replica?.Health.Failure?.Message
@@ -136,5 +143,6 @@ internal sealed partial class Machine : IDataDirectory
         }
 
         IsAwaitingPromotion = true;
+        _grantTerm = 0;
     }
 }

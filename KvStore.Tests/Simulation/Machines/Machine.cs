@@ -551,6 +551,12 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
             world.Oracle.Fail($"Availability: the intact store of {Name} is treated as stale and loses its vote.");
         }
 
+        if (eventId.Name == nameof(RaftEvent.RebuildGranted))
+        {
+            var fields = (IReadOnlyList<KeyValuePair<string, object?>>)state!;
+            world.GetMachine($"{fields.Single(field => field.Key == "PeerId").Value}")._grantTerm = Replica!.Raft.Term;
+        }
+
         if (eventId.Name == nameof(RaftEvent.RebuildDeclined))
         {
             GiveUpVote("has renewed its store ID");
@@ -659,7 +665,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
             world.Oracle.CheckAfterStep(this);
             var raft = replica.Raft;
             if (IsAwaitingPromotion
-                && raft.State is { IsVoter: true, IsHardStateDirty: false }
+                && raft.State is { IsStoreListed: true, IsHardStateDirty: false }
                 && raft.ClusterId == world.ClusterId
                 && raft.CommitIndex >= _staleUntilIndex)
             {

@@ -22,6 +22,9 @@ internal sealed class SimulatedNetwork(World world)
     /// <summary>Called with the sender, the receiver and each arriving duplicate; returns false to drop it.</summary>
     public Func<Machine, Machine, Message, bool>? DuplicateFilter { get; set; }
 
+    /// <summary>The minimum latency of a message.</summary>
+    public double MinDelayMs { get; set; }
+
     /// <summary>The maximum latency of a message.</summary>
     public double MaxDelayMs { get; set; } = 1;
 
@@ -126,6 +129,14 @@ internal sealed class SimulatedNetwork(World world)
         }
     }
 
+    /// <summary>Breaks all connections of a running machine, which dials again after a while.</summary>
+    public void BreakConnections(Machine machine, TimeSpan duration)
+    {
+        world.Trace($"The connections of {machine.Name} break");
+        Disconnect(machine);
+        world.Time.Schedule(duration, () => Connect(machine));
+    }
+
     /// <summary>Sends a message if the machines are connected.</summary>
     /// <param name="sendDelay">How much later the message leaves, because the sender is waiting for an fsync.</param>
     public void Send(string from, string to, Message message, TimeSpan sendDelay)
@@ -151,7 +162,8 @@ internal sealed class SimulatedNetwork(World world)
         }
 
         sendDelay = WaitForUplink(sender, message, sendDelay);
-        var arrivalAt = world.Time.Now + sendDelay + TimeSpan.FromMilliseconds(world.Random.NextDouble() * MaxDelayMs);
+        var latencyMs = MinDelayMs + (world.Random.NextDouble() * (MaxDelayMs - MinDelayMs));
+        var arrivalAt = world.Time.Now + sendDelay + TimeSpan.FromMilliseconds(latencyMs);
         if (arrivalAt > link.LastArrivalAt)
         {
             link.LastArrivalAt = arrivalAt;

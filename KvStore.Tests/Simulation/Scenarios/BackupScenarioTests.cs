@@ -20,7 +20,7 @@ public sealed class BackupScenarioTests
         MaxUnarchivedLogBytes = MaxUnarchivedLogBytes,
         MaxEntryBytes = 400,
         FragmentBytes = 100,
-        MaxInflightFragments = 1,
+        MinWindowFragments = 1,
     });
 
     private BackupWorkload Backups => _cluster.World.Backups!;

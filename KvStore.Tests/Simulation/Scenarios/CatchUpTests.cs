@@ -8,7 +8,7 @@ public sealed class CatchUpTests
     private static readonly RaftLimits Limits = new()
     {
         MaxMessageBytes = 100,
-        MaxInflightBytes = 1_000,
+        MinWindowBytes = 1_000,
         RetainedLogBytes = 200,
     };
 
@@ -48,7 +48,7 @@ public sealed class CatchUpTests
     [InlineData(8, false)]
     public void The_log_is_kept_for_a_slow_follower_within_a_bound(int multipleOfRetained, bool isKept)
     {
-        var cluster = CreateCluster(keyCount: 50, Limits with { RetainedLogBytes = 1_000, MaxInflightBytes = 100 });
+        var cluster = CreateCluster(keyCount: 50, Limits with { RetainedLogBytes = 1_000, MinWindowBytes = 100 });
         var retainedCount = CountEntries(cluster.GetRaft("leader"));
 
         cluster.World.GetMachine(Follower).SyncTime = TimeSpan.FromSeconds(1);

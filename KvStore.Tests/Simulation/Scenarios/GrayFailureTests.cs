@@ -147,7 +147,7 @@ public sealed class GrayFailureTests
     public void A_leader_hands_over_if_its_followers_make_up_for_each_loss_but_never_catch_up()
     {
         var cluster = new Scenario(
-            limits: new RaftLimits { MaxInflightBytes = 1, MaxMessageBytes = 1 },
+            limits: new RaftLimits { MinWindowBytes = 1, MaxMessageBytes = 1 },
             configure: options => options with { WriteTimeout = TimeSpan.FromSeconds(5) },
             nodeCount: 3);
         var sentCount = 0;
@@ -321,7 +321,7 @@ public sealed class GrayFailureTests
     [InlineData(60)] // The target needs several round trips to catch up.
     public void A_busy_leader_with_a_slow_disk_transfers_leadership_at_the_first_attempt(int queueLength)
     {
-        var limits = new RaftLimits { MaxPendingEntries = queueLength, MaxInflightBytes = 1, MaxMessageBytes = 1 };
+        var limits = new RaftLimits { MaxPendingEntries = queueLength, MinWindowBytes = 1, MaxMessageBytes = 1 };
         var cluster = new Scenario(limits: limits);
         cluster.World.GetMachine("leader").SyncTime = TimeSpan.FromSeconds(1.9); // Too fast to count as a hang.
 
@@ -335,7 +335,7 @@ public sealed class GrayFailureTests
     public void Applying_bulk_writes_to_a_slow_disk_does_not_hold_up_the_leadership_transfer()
     {
         // The target needs many round trips to catch up, and each of them commits a write.
-        var limits = new RaftLimits { MaxPendingEntries = 60, MaxInflightBytes = 1, MaxMessageBytes = 1 };
+        var limits = new RaftLimits { MaxPendingEntries = 60, MinWindowBytes = 1, MaxMessageBytes = 1 };
         var cluster = new Scenario(limits: limits);
         cluster.World.Network.MaxDelayMs = 40;
         cluster.World.GetMachine("leader").SyncTime = TimeSpan.FromSeconds(1.8); // Too fast to count as a hang.

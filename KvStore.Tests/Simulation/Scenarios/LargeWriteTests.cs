@@ -18,9 +18,9 @@ public sealed class LargeWriteTests
     {
         MaxEntryBytes = 2_000,
         FragmentBytes = 1_000,
-        MaxInflightFragments = 2,
+        MinWindowFragments = 2,
         MaxMessageBytes = 1_000,
-        MaxInflightBytes = 2_000,
+        MinWindowBytes = 2_000,
         RetainedLogBytes = 4_000,
     });
 

@@ -274,7 +274,7 @@ public sealed class MembershipScenarioTests
         cluster.Wait(10);
 
         Assert.Equal(clusterId, cluster.World.ClusterId);
-        var problem = new ClusterDiagnosis(cluster.GetRaft("leader"), network: null!).DescribeProblem();
+        var problem = new ClusterDiagnosis(cluster.GetRaft("leader"), network: null!, _ => null).DescribeProblem();
         Assert.Equal(isProbed, problem!.Contains("this node is empty", StringComparison.Ordinal));
         Assert.True(cluster.AddMember("leader"));
         AssertMembers(cluster, "leader", "follower3");

@@ -209,7 +209,16 @@ internal sealed class Scenario
 
     /// <summary>Asks the leader to add a node, and runs until it has responded.</summary>
     /// <returns>Whether the leader has accepted the change.</returns>
-    public bool AddMember(string name) => AskLeader(leader => World.AddMember(leader, World.GetMachine(name)));
+    public bool AddMember(string name, bool isReadReplica = false) =>
+        AskLeader(leader => World.AddMember(leader, World.GetMachine(name), isReadReplica));
+
+    /// <summary>Asks the leader to make a read replica a voter, and runs until it has responded.</summary>
+    /// <returns>Whether the leader has accepted the change.</returns>
+    public bool PromoteMember(string name) => AskLeader(leader => World.PromoteMember(leader, World.GetMachine(name)));
+
+    /// <summary>Asks the leader to make a member a read replica, and runs until it has responded.</summary>
+    /// <returns>Whether the leader has accepted the change.</returns>
+    public bool DemoteMember(string name) => AskLeader(leader => World.DemoteMember(leader, World.GetMachine(name)));
 
     /// <summary>Asks the leader to remove a node, and runs until it has responded.</summary>
     /// <returns>Whether the leader has accepted the change.</returns>

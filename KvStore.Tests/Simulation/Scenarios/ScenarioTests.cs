@@ -68,7 +68,7 @@ public sealed class ScenarioTests
 
         Assert.NotEqual(oldStoreId, follower.Replica!.Status.StoreId);
         Assert.Equal(cluster.LastIndexOf("leader"), cluster.LastIndexOf("follower1"));
-        Assert.True(follower.Replica.Raft.State.IsVoter);
+        Assert.True(follower.Replica.Raft.State.IsStoreListed);
         Assert.Null(follower.Replica.Status.Problem);
     }
 
@@ -298,7 +298,7 @@ public sealed class ScenarioTests
         cluster.World.Network.Filter =
             (_, to, message) => to != "follower2" || message is not (EntriesMessage { Count: > 0 } or InstallSnapshot);
         Assert.True(cluster.AddMember("follower3"));
-        cluster.WaitUntil(() => cluster.GetRaft("follower3").IsVoter);
+        cluster.WaitUntil(() => cluster.GetRaft("follower3").IsStoreListed);
 
         cluster.Wait(3);
 

@@ -68,6 +68,67 @@ public sealed class SnapshotScenarioTests
     }
 
     [Fact]
+    public void A_snapshot_resumes_after_each_broken_connection()
+    {
+        var follower = _cluster.World.GetMachine("follower1");
+        _cluster.Start("follower1");
+        for (var chunkNumber = 10; chunkNumber < KeyCount; chunkNumber += 10)
+        {
+            _cluster.WaitUntil(() => follower.NextChunkNumber >= chunkNumber);
+            _cluster.World.Network.BreakConnections(follower, TimeSpan.FromSeconds(5));
+        }
+
+        Simulation.AssertConvergence(_cluster.World);
+        Assert.Single(_sentChunks, sent => sent.Chunk.ChunkNumber == 0);
+        Assert.Equal(5, _cluster.World.Counts.Get(nameof(RaftEvent.SnapshotSendResumed)));
+    }
+
+    [Fact]
+    public void A_fetched_snapshot_resumes_after_a_broken_connection()
+    {
+        var follower = _cluster.World.GetMachine("follower1");
+        _cluster.Crash("leader");
+        _cluster.Start("follower1");
+        _cluster.KeepOnlyLinks(
+            isSilent: false, ("follower1", "follower2"), ("follower1", "follower3"), ("follower1", "follower4"));
+        _cluster.WaitUntil(() => follower.NextChunkNumber >= KeyCount / 2);
+
+        _cluster.World.Network.BreakConnections(follower, TimeSpan.FromSeconds(1));
+        _cluster.WaitUntil(() => follower.IsLeader);
+
+        Assert.Single(_sentChunks, sent => sent.Chunk.ChunkNumber == 0);
+    }
+
+    [Fact]
+    public void A_snapshot_starts_over_for_a_follower_that_has_restarted()
+    {
+        var follower = _cluster.World.GetMachine("follower1");
+        _cluster.Start("follower1");
+        _cluster.WaitUntil(() => follower.NextChunkNumber >= 10);
+
+        follower.Restart();
+
+        Simulation.AssertConvergence(_cluster.World);
+        Assert.Equal(2, _sentChunks.Count(sent => sent.Chunk.ChunkNumber == 0));
+    }
+
+    [Fact]
+    public void A_snapshot_for_a_follower_that_stays_away_is_released()
+    {
+        var leader = _cluster.World.GetMachine("leader");
+        _cluster.Start("follower1");
+        _cluster.Wait(2);
+
+        _cluster.Crash("follower1");
+        _cluster.Wait(50);
+        Assert.Equal(1, leader.Disk.OpenViewCount);
+        Assert.NotEqual(0, leader.Replica!.Sender.GetSnapshotProgress("follower1")!.ReceivedBytes);
+
+        _cluster.Wait(15);
+        Assert.Equal(0, leader.Disk.OpenViewCount);
+    }
+
+    [Fact]
     public void Snapshots_from_a_crashed_leader_and_its_successor_have_different_IDs()
     {
         _cluster.Start("follower1");
@@ -107,9 +168,9 @@ public sealed class SnapshotScenarioTests
     }
 
     [Fact]
-    public void A_snapshot_that_keeps_starting_over_gets_no_longer_time_to_converge()
+    public void A_snapshot_that_keeps_stalling_gets_no_longer_time_to_converge()
     {
-        // Each attempt is aborted after 4 s.
+        // Each attempt to send the chunk takes 4 s.
         var failure = Assert.Throws<GuaranteeViolationException>(
             () => LivenessScenarios.LoseSnapshotChunks(new Scenario(), lostCount: 26));
 

@@ -51,6 +51,9 @@ public sealed record NodeInfo(
     /// <summary>How long a request waits for news at most. The response then shows that the node still works.</summary>
     public static readonly TimeSpan MaxHoldTime = TimeSpan.FromSeconds(2);
 
+    /// <summary>The clusters that this one has been recovered from, oldest first; null for none.</summary>
+    public IReadOnlyList<string>? FormerClusterIds { get; init; }
+
     /// <summary>Changes with the node's leadership and the members; null if its release cannot wait for news.</summary>
     [JsonIgnore]
     public string? Version { get; internal set; }

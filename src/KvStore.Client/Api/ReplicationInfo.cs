@@ -48,6 +48,9 @@ public sealed record ReplicationInfo(
     /// <summary>Why the leader has been elected; null if there is none.</summary>
     public LeaderChangeInfo? LeaderChange { get; init; }
 
+    /// <inheritdoc cref="NodeInfo.FormerClusterIds"/>
+    public IReadOnlyList<string>? FormerClusterIds { get; init; }
+
     /// <summary>The last failover to this node since it has started; null if there has been none.</summary>
     public FailoverInfo? LastFailover { get; init; }
 
@@ -95,7 +98,21 @@ public sealed record FollowerInfo(
     [property: JsonPropertyName("shown_index")] long VisibleIndex,
     long LagEntries,
     double LagSeconds,
-    double? SecondsSinceContact);
+    double? SecondsSinceContact)
+{
+    /// <summary>The snapshot that the follower is receiving, or will resume; null if there is none.</summary>
+    public SnapshotProgressInfo? Snapshot { get; init; }
+}
+
+/// <summary>How far the transfer of a snapshot has come.</summary>
+/// <param name="ReceivedBytes">The size of what the follower has confirmed.</param>
+/// <param name="EstimatedBytes">The size of the data when the transfer began, or else of what is confirmed.</param>
+public sealed record SnapshotProgressInfo(long ReceivedBytes, long EstimatedBytes)
+{
+    /// <summary>Returns a text such as <c>120 of about 1,024 MiB</c>.</summary>
+    public override string ToString() => string.Create(
+        CultureInfo.InvariantCulture, $"{ReceivedBytes >> 20:N0} of about {Math.Max(1, EstimatedBytes >> 20):N0} MiB");
+}
 
 /// <summary>The state of the connection to a peer, as seen by a node that is not the leader.</summary>
 /// <param name="Id">The peer's ID.</param>

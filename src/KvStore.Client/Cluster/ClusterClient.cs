@@ -62,7 +62,7 @@ public sealed class ClusterClient(NodeClient nodes, IReadOnlyList<Uri> seeds)
         var tried = seeds.ToHashSet();
         while (true)
         {
-            var clusterId = responses.Select(response => response.Info.ClusterId).FirstOrDefault(id => id is not null);
+            var clusterId = NodeResponse.FindClusterId(responses);
             responses = [.. responses
                 .Where(response => (response.Info.ClusterId ?? clusterId) == clusterId)
                 .DistinctBy(response => (response.Info.Id, response.Info.StoreId))];
@@ -157,6 +157,32 @@ public sealed class ClusterClient(NodeClient nodes, IReadOnlyList<Uri> seeds)
     {
         var body = new MemberBody(member.Id, member.Address.OriginalString);
         return SendAsync(node => nodes.AddMemberAsync(node.Address, body, cancellationToken), cancellationToken);
+    }
+
+    /// <summary>Adds a read replica, and returns once that is committed.</summary>
+    public Task<MembersInfo> AddReadReplicaAsync(NodeAddress member, CancellationToken cancellationToken)
+    {
+        var body = new MemberBody(member.Id, member.Address.OriginalString);
+        return SendAsync(node => nodes.AddReadReplicaAsync(node.Address, body, cancellationToken), cancellationToken);
+    }
+
+    /// <summary>Makes a read replica a voter, or a voter a read replica, and returns once that is complete.</summary>
+    public Task<MembersInfo> SetVotingAsync(string id, bool isVoting, CancellationToken cancellationToken) =>
+        SendAsync(node => nodes.SetVotingAsync(node.Address, id, isVoting, cancellationToken), cancellationToken);
+
+    /// <summary>Waits until a read replica that was added has caught up.</summary>
+    public async Task<MembersInfo> WaitForReadReplicaAsync(string id, CancellationToken cancellationToken)
+    {
+        return await SendToLeaderAsync(CheckAsync, cancellationToken)
+            ?? throw new NodeException($"{id} was removed before it had caught up.");
+
+        async Task<MembersInfo?> CheckAsync(NodeResponse leader) =>
+            leader.Info.Followers?.FirstOrDefault(follower => follower.Id == id) switch
+            {
+                { State: NodeCondition.Healthy } => await nodes.GetMembersAsync(leader.Address, cancellationToken),
+                null when leader.Info.Problem is null => null,
+                _ => throw new NodeException(DescribeProgress(id, leader)),
+            };
     }
 
     /// <summary>Waits until a member that was added is a voter.</summary>
@@ -280,7 +306,7 @@ public sealed class ClusterClient(NodeClient nodes, IReadOnlyList<Uri> seeds)
         }
 
         _hasResponse = true;
-        _clusterId ??= responses.Find(response => response.Info.ClusterId is not null)?.Info.ClusterId;
+        _clusterId ??= NodeResponse.FindClusterId(responses);
         responses.RemoveAll(response => response.Info.ClusterId != _clusterId);
         var advertised = responses.SelectMany(response => response.GetAddresses()).Select(node => node.Address);
         _addresses.AddRange([.. advertised.Except(_addresses)]);

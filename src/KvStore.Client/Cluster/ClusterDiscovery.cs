@@ -6,13 +6,15 @@ namespace KvStore.Client;
 /// </summary>
 /// <remarks>
 /// Only the leader's member list makes an address obsolete. Any other list may be stale, so it can only add addresses
-/// to the search for a leader, which also goes back to the seeds.
+/// to the search for a leader, which also goes back to the seeds. A cluster that another has been recovered from is
+/// over, and its nodes count as down for as long as this instance lives.
 /// </remarks>
 public sealed class ClusterDiscovery
 {
     private readonly ClusterSeeds _seeds;
     private readonly Lock _gate = new();
     private readonly Dictionary<Uri, Target> _targets = [];
+    private readonly HashSet<string> _formerClusterIds = [];
     private TaskCompletionSource _targetsChanged = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private NodeReport? _lastLeader; // The latest report of the leader with the highest term so far.
     private Target? _leader;
@@ -45,6 +47,10 @@ public sealed class ClusterDiscovery
         _targets.GetValueOrDefault(address) is { NodeId: null }
         || GetMembers().Any(member => ChooseAddress(member) == address));
 
+    /// <summary>Returns whether a node has reported that its cluster was recovered from one with this ID.</summary>
+    public bool IsFormerCluster(string? clusterId) =>
+        clusterId is not null && Read(() => _formerClusterIds.Contains(clusterId));
+
     /// <summary>Records the result of a poll. It is ignored if the address is no longer to be polled.</summary>
     /// <param name="address">The address that was polled.</param>
     /// <param name="report">Null if the poll failed.</param>
@@ -59,6 +65,7 @@ public sealed class ClusterDiscovery
 
             target.Answer = report;
             target.LastAnswer = report ?? target.LastAnswer;
+            ForgetFormerClusters(report);
 
             // A leader that answers at two addresses keeps the one in use, so that its clients need not move.
             _leader = _targets.Values
@@ -124,6 +131,23 @@ public sealed class ClusterDiscovery
         {
             return read();
         }
+    }
+
+    private void ForgetFormerClusters(NodeReport? report)
+    {
+        _formerClusterIds.UnionWith(report?.FormerClusterIds ?? []);
+        if (IsFormer(_lastLeader))
+        {
+            _lastLeader = report;
+        }
+
+        foreach (var target in _targets.Values.Where(target => IsFormer(target.LastAnswer)))
+        {
+            target.Answer = null;
+            target.LastAnswer = null;
+        }
+
+        bool IsFormer(NodeReport? other) => other?.ClusterId is { } id && _formerClusterIds.Contains(id);
     }
 
     private IReadOnlyList<MemberInfo> GetMembers()

@@ -51,7 +51,10 @@ public sealed class ClusterStatus
     public string? ClusterId => _responses.Find(response => response.Info.ClusterId is not null)?.Info.ClusterId;
 
     /// <summary>The number of followers that can count toward the write quorum.</summary>
-    public int FollowerCount => Math.Max(0, Nodes.Count(node => !node.IsLearner) - 1);
+    public int FollowerCount => Math.Max(0, Nodes.Count(node => node.Member.IsVoting) - 1);
+
+    /// <summary>The members' zones, and what the loss of each would mean. It is empty if none has a zone.</summary>
+    public IReadOnlyList<ZoneRisk> Zones => ZoneRisk.Assess([.. Members], LatestReport?.WriteQuorum ?? 0);
 
     /// <summary>Whether there is a leader, and no member has a problem or an alarm.</summary>
     public bool IsHealthy => LeaderId is not null && Nodes.All(node => GetCondition(node).Problem is null);
@@ -88,7 +91,8 @@ public sealed class ClusterStatus
         Nodes.Where(node => !node.IsLeader && node.Status?.Leader == leader.Id);
 
     /// <summary>Returns whether <paramref name="leader"/> needs followers, and no voter reports it as leader.</summary>
-    public bool IsIsolated(PolledNode leader) => FollowerCount > 0 && GetFollowers(leader).All(node => node.IsLearner);
+    public bool IsIsolated(PolledNode leader) =>
+        FollowerCount > 0 && !GetFollowers(leader).Any(node => node.Member.IsVoting);
 
     /// <summary>Returns a follower's progress as <see cref="Leader"/> sees it; null for any other node.</summary>
     public FollowerInfo? GetProgress(PolledNode node) => node.Member.Role == PolledNode.NoMember

@@ -23,7 +23,15 @@ public sealed class MembershipReconciler(ClusterClient cluster, Action<string> r
         // The changes are planned once, so that a run which is still waiting never undoes those of a later one.
         var current = await GetMembersAsync(cancellationToken);
         var staying = current.Members.Where(member => member.Role != MemberInfo.Leaving).Select(member => member.Id);
+        var replicaIds = current.Members.Where(member => member.IsReadReplica).Select(member => member.Id);
         var surplus = current.Members.Where(goal.IsSurplus).Select(member => member.Id).ToList();
+
+        // No quorum needs a read replica, and its place may be needed for a new voter.
+        foreach (var id in surplus.Intersect(replicaIds).ToList())
+        {
+            await RemoveAsync(id);
+        }
+
         foreach (var node in goal.Voters.ExceptBy(staying, node => node.Id))
         {
             await cluster.AddMemberAsync(node, cancellationToken);
@@ -33,6 +41,12 @@ public sealed class MembershipReconciler(ClusterClient cluster, Action<string> r
         if (!goal.SkipsCatchUp)
         {
             OnCatchingUp?.Invoke();
+            foreach (var node in goal.Voters.IntersectBy(replicaIds, node => node.Id))
+            {
+                await cluster.SetVotingAsync(node.Id, isVoting: true, cancellationToken);
+                report($"Promoted {node.Id}.");
+            }
+
             foreach (var node in goal.Voters)
             {
                 await cluster.WaitForVoterAsync(node.Id, cancellationToken);
@@ -43,9 +57,22 @@ public sealed class MembershipReconciler(ClusterClient cluster, Action<string> r
         {
             var id = ChooseNextRemoval(surplus, await cluster.WaitForLeaderAsync(cancellationToken));
             await PrepareRemovalAsync(writeQuorum, cancellationToken);
-            await cluster.RemoveMemberAsync(id, cancellationToken);
-            report($"Removed {id}.");
-            surplus.Remove(id);
+            await RemoveAsync(id);
+        }
+
+        foreach (var node in goal.ReadReplicas.ExceptBy(replicaIds, node => node.Id))
+        {
+            if (!staying.Contains(node.Id))
+            {
+                await cluster.AddReadReplicaAsync(node, cancellationToken);
+                report($"Added {node.Id} as a read replica.");
+            }
+            else if (!goal.SkipsCatchUp) // Its vote is needed until the new voters have theirs.
+            {
+                await PrepareRemovalAsync(writeQuorum, cancellationToken);
+                await cluster.SetVotingAsync(node.Id, isVoting: false, cancellationToken);
+                report($"Demoted {node.Id}.");
+            }
         }
 
         // A removed node may be needed for a quorum until the configuration without it is committed.
@@ -61,6 +88,13 @@ public sealed class MembershipReconciler(ClusterClient cluster, Action<string> r
         }
 
         return members;
+
+        async Task RemoveAsync(string id)
+        {
+            await cluster.RemoveMemberAsync(id, cancellationToken);
+            report($"Removed {id}.");
+            surplus.Remove(id);
+        }
     }
 
     // Unreachable members go first, because the cluster refuses a removal that leaves no quorum of reachable ones. The
@@ -78,7 +112,7 @@ public sealed class MembershipReconciler(ClusterClient cluster, Action<string> r
         }
 
         var members = await GetMembersAsync(cancellationToken);
-        var followers = members.Members.Count(member => member.Role != MemberInfo.Learner) - 1;
+        var followers = members.Members.Count(member => member.IsVoting) - 1;
 
         // Only the cluster itself changes the write quorum to 0, when it has a single voter.
         var quorum = Math.Max(Math.Max(wanted.Value, 1), followers / 2);
@@ -99,7 +133,7 @@ public sealed class MembershipReconciler(ClusterClient cluster, Action<string> r
                     return true;
                 }
 
-                var voters = members.Members.Count(member => member.Role != MemberInfo.Learner);
+                var voters = members.Members.Count(member => member.IsVoting);
                 if (goal.SkipsCatchUp && voters / 2 > members.WriteQuorum)
                 {
                     return false;

@@ -10,11 +10,20 @@ namespace KvStore.Client;
 public sealed record NodeReport(
     string Id, string? ClusterId, long Term, long CommitIndex, bool IsLeader, IReadOnlyList<MemberInfo> Members)
 {
+    /// <inheritdoc cref="NodeInfo.FormerClusterIds"/>
+    public IReadOnlyList<string>? FormerClusterIds { get; init; }
+
     /// <summary>Creates the report of a response to <c>GET /replication</c>.</summary>
     public static NodeReport From(ReplicationInfo info) =>
-        new(info.Id, info.ClusterId, info.Term, info.CommitIndex, info.Role == "leader", info.Members);
+        new(info.Id, info.ClusterId, info.Term, info.CommitIndex, info.Role == "leader", info.Members)
+        {
+            FormerClusterIds = info.FormerClusterIds,
+        };
 
     /// <summary>Creates the report of a response to <c>GET /</c>.</summary>
     public static NodeReport From(NodeInfo info) =>
-        new(info.Id, info.ClusterId, info.Term, info.CommitIndex, info.Role == "leader", info.Members);
+        new(info.Id, info.ClusterId, info.Term, info.CommitIndex, info.Role == "leader", info.Members)
+        {
+            FormerClusterIds = info.FormerClusterIds,
+        };
 }

@@ -32,6 +32,12 @@ public sealed record NodeResponse(Uri Address, ReplicationInfo Info)
     public static NodeResponse? FindBestInformed(IEnumerable<NodeResponse> responses) =>
         responses.MaxBy(node => (node.LeaderId is not null, node.Info.Term, node.IsLeader, node.Info.CommitIndex));
 
+    /// <summary>Returns the first cluster that no other has been recovered from; null if no node has one.</summary>
+    public static string? FindClusterId(IReadOnlyList<NodeResponse> responses) => responses
+        .Select(response => response.Info.ClusterId)
+        .Except(responses.SelectMany(response => response.Info.FormerClusterIds ?? []))
+        .FirstOrDefault(id => id is not null);
+
     /// <summary>Returns a member as this node knows it, or null if it knows of none with that ID.</summary>
     public MemberInfo? FindMember(string id) => Info.Members.FirstOrDefault(member => member.Id == id);
 

@@ -24,6 +24,6 @@ public sealed record PolledNode(
     /// <summary>Whether the node claims to lead. A deposed leader keeps its claim for a moment.</summary>
     public bool IsLeader => Status?.Role == "leader";
 
-    /// <summary>Whether the node only receives the log, and counts toward no quorum.</summary>
+    /// <summary>Whether the node is a new member, which neither counts toward quorums nor serves reads.</summary>
     public bool IsLearner => Member.Role == MemberInfo.Learner;
 }

@@ -13,7 +13,8 @@ namespace KvStore.Hosting;
 /// </summary>
 /// <remarks>
 /// This class decides which nodes are new and which are surplus, and a <see cref="MembershipReconciler"/> makes the
-/// changes. A node that an operator has removed has data, and is therefore not added back.
+/// changes. A node that an operator has removed has data, and is therefore not added back. A read replica adds itself,
+/// and a surplus one is removed without being started, because no quorum needs it.
 /// </remarks>
 internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider services) : BackgroundService
 {
@@ -54,9 +55,28 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
     }
 
     // A member that was started by hand has a real address instead of a service discovery name.
-    private static bool IsOwn(MemberInfo member) =>
-        member.Url?.TrimEnd('/') == KvStoreNodeResource.GetPeerUrl(member.Id)
-        && Enumerable.Range(0, KvStoreResource.MaxFollowers + 1).Select(KvStoreNodeResource.GetId).Contains(member.Id);
+    private static bool HasOwnUrl(MemberInfo member) =>
+        member.Url?.TrimEnd('/') == KvStoreNodeResource.GetPeerUrl(member.Id);
+
+    private static bool IsOwn(MemberInfo member) => HasOwnUrl(member)
+        && Enumerable.Range(0, NodeAddress.MaxCount).Select(KvStoreNodeResource.GetId).Contains(member.Id);
+
+    // An operator may have demoted one of the AppHost's voters.
+    private static bool IsBecomingVoter(MemberInfo member) =>
+        IsOwn(member) && member.Role != MemberInfo.Voter && !member.IsReadReplica;
+
+    private static string? SetDataAside(string directory)
+    {
+        if (!Directory.Exists(directory))
+        {
+            return null;
+        }
+
+        var path =
+            string.Create(CultureInfo.InvariantCulture, $"{directory}.removed-{DateTime.UtcNow:yyyyMMdd-HHmmss}");
+        Directory.Move(directory, path);
+        return path;
+    }
 
     // A surplus node whose directory was deleted is not started, and would count as a failed member for ever.
     private bool IsSurplus(MemberInfo member) =>
@@ -72,15 +92,17 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
             return false;
         }
 
+        await RemoveSurplusReplicasAsync(status, cancellationToken);
+
         // A candidate that has not answered yet may be new or removed.
-        var candidates = cluster.Nodes.Select(node => node.Id)
+        var candidates = cluster.Nodes.Except(cluster.ReadReplicas).Select(node => node.Id)
             .Where(id => status.IsNonMember(id) && !status.IsRemoved(id))
             .ToList();
         var newIds = candidates.FindAll(id => status.NonMembers.Any(node => node.Id == id));
 
         // A member that does not vote is left from a run that ended before it had set the write quorum.
         _mustSetWriteQuorum |= newIds.Count > 0
-            || status.Members.Any(member => IsSurplus(member) || (IsOwn(member) && member.Role != MemberInfo.Voter));
+            || status.Members.Any(member => IsSurplus(member) || IsBecomingVoter(member));
         if (_mustSetWriteQuorum || _surplusNodes.Count > 0)
         {
             var client = await cluster.CreateClientAsync(cancellationToken);
@@ -101,13 +123,29 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
         void Log(string step) => _logger.LogInformation("Resizing {Cluster}: {Step}", cluster.Name, step);
     }
 
+    private async Task RemoveSurplusReplicasAsync(ClusterStatus status, CancellationToken cancellationToken)
+    {
+        foreach (var index in Enumerable.Range(0, NodeAddress.MaxCount).Skip(cluster.ReadReplicas.Count))
+        {
+            var id = KvStoreNodeResource.GetReplicaId(index);
+            if (status.Members.Any(member => member.Id == id && HasOwnUrl(member)))
+            {
+                var client = await cluster.CreateClientAsync(cancellationToken);
+                await client.RemoveMemberAsync(id, cancellationToken);
+            }
+
+            // Without its directory it is new if it ever starts again, and so adds itself.
+            LogRemoval(id, SetDataAside(Path.Combine(cluster.DataPath, id)));
+        }
+    }
+
     // The goal lists only the nodes that are not voters yet, so that it cannot undo an operator's removal of a voter.
     private async Task<MembershipGoal> CreateGoalAsync(
         ClusterStatus status, List<string> newIds, CancellationToken cancellationToken)
     {
         var staying = status.Members.Where(member => member.Role != MemberInfo.Leaving && !IsSurplus(member)).ToList();
         var newVoters = staying
-            .Where(member => member.Role != MemberInfo.Voter && IsOwn(member))
+            .Where(IsBecomingVoter)
             .Select(member => member.Id)
             .Concat(newIds)
             .Select(id => new NodeAddress(id, new Uri(KvStoreNodeResource.GetPeerUrl(id))))
@@ -131,19 +169,20 @@ internal sealed class ClusterResizer(KvStoreResource cluster, IServiceProvider s
         await services.GetRequiredService<ResourceCommandService>()
             .ExecuteCommandAsync(node, KnownResourceCommands.StopCommand, cancellationToken);
         await notifications.WaitForResourceAsync(node.Name, KnownResourceStates.TerminalStates, cancellationToken);
-        if (Directory.Exists(node.DataPath))
+        LogRemoval(node.Id, SetDataAside(node.DataPath));
+        await notifications.PublishUpdateAsync(node, snapshot => snapshot with { IsHidden = true });
+    }
+
+    private void LogRemoval(string id, string? path)
+    {
+        if (path is not null)
         {
-            var path = string.Create(
-                CultureInfo.InvariantCulture, $"{node.DataPath}.removed-{DateTime.UtcNow:yyyyMMdd-HHmmss}");
-            Directory.Move(node.DataPath, path);
             _logger.LogInformation(
                 "Removed {Node} from {Cluster}. Its copy of the data is no longer needed, and is now in {Path}",
-                node.Id,
+                id,
                 cluster.Name,
                 path);
         }
-
-        await notifications.PublishUpdateAsync(node, snapshot => snapshot with { IsHidden = true });
     }
 
     // WithWriteQuorum and WithEnvironment can both set the variable, the latter also to a parameter.

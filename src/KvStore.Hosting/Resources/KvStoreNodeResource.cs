@@ -32,6 +32,9 @@ public sealed class KvStoreNodeResource : ExecutableResource
     /// <summary>Returns the ID of the node at a zero-based position in the cluster.</summary>
     internal static string GetId(int index) => index == 0 ? "leader" : $"follower{index}";
 
+    /// <summary>Returns the ID of the read replica at a zero-based position.</summary>
+    internal static string GetReplicaId(int index) => $"replica{index + 1}";
+
     /// <summary>
     /// Returns the address at which peers reach a node in run mode. It is a service discovery name, because the
     /// cluster's log stores it, and the node's port can be another one in the next run.

@@ -28,8 +28,14 @@ public sealed class KvStoreResource
     /// <summary>All shards, each with nodes and a primary endpoint of its own. Without shards, only this.</summary>
     public IReadOnlyList<KvStoreResource> Shards { get => IsRoot ? field : Root.Shards; internal set; }
 
-    /// <summary>The nodes. The first is the preferred leader, which takes over whenever it is available.</summary>
-    public IReadOnlyList<KvStoreNodeResource> Nodes => [.. AllNodes.Take(FollowerCount + 1)];
+    /// <summary>
+    /// The voters, followed by the <see cref="ReadReplicas"/>. The first is the preferred leader, which takes over
+    /// whenever it is available.
+    /// </summary>
+    public IReadOnlyList<KvStoreNodeResource> Nodes => [.. Voters.Take(FollowerCount + 1), .. ReadReplicas];
+
+    /// <summary>The nodes that <c>WithReadReplicas</c> has added.</summary>
+    public IReadOnlyList<KvStoreNodeResource> ReadReplicas => ReplicaNodes;
 
     /// <summary>The proxy behind <see cref="PrimaryEndpoint"/> and <see cref="HttpEndpoint"/>.</summary>
     public KvStorePrimaryResource Primary { get; internal set; } = null!;
@@ -84,10 +90,16 @@ public sealed class KvStoreResource
     public ReferenceExpression ReaderConnectionStringExpression => CreateReaderConnectionString();
 
     /// <summary>
-    /// <see cref="Nodes"/>, followed by the surplus nodes: those that have data from a run with more followers. The
-    /// cluster may need their votes, so they run until the AppHost has removed them.
+    /// The voters among the <see cref="Nodes"/>, followed by the surplus ones: those that have data from a run with
+    /// more followers. The cluster may need their votes, so they run until the AppHost has removed them.
     /// </summary>
-    internal List<KvStoreNodeResource> AllNodes { get; } = [];
+    internal List<KvStoreNodeResource> Voters { get; } = [];
+
+    /// <inheritdoc cref="ReadReplicas"/>
+    internal List<KvStoreNodeResource> ReplicaNodes { get; } = [];
+
+    /// <summary>Every node that runs.</summary>
+    internal List<KvStoreNodeResource> AllNodes => [.. Voters, .. ReplicaNodes];
 
     /// <summary>The resource that <c>AddKvStore</c> has returned, which has the settings of all shards.</summary>
     internal KvStoreResource Root { get; }
@@ -105,6 +117,9 @@ public sealed class KvStoreResource
 
     /// <summary>The count passed to <c>WithFollowers</c>.</summary>
     internal int FollowerCount { get => IsRoot ? field : Root.FollowerCount; set; }
+
+    /// <summary>The count passed to <c>WithReadReplicas</c>.</summary>
+    internal int ReadReplicaCount { get => IsRoot ? field : Root.ReadReplicaCount; set; }
 
     /// <summary>The status as of the last poll.</summary>
     internal ClusterStatus Status { get; set; } = new([]);

@@ -26,6 +26,9 @@ internal sealed record ProxyOptions
     /// <summary><c>READER_PORT</c>: the port of the reader endpoint; 0 for any free port, and null for none.</summary>
     public int? ReaderPort { get; init; }
 
+    /// <summary><c>ZONE</c>: the zone whose nodes the reader endpoint prefers; null for none.</summary>
+    public string? Zone { get; init; }
+
     /// <summary><c>LEADER_TIMEOUT_MS</c>: how long a request waits for a leader before it is rejected.</summary>
     public TimeSpan LeaderTimeout { get; init; }
 
@@ -63,6 +66,7 @@ internal sealed record ProxyOptions
             RedisPort = settings.GetInteger(
                 "REDIS_PORT", 0, ushort.MaxValue, DefaultRedisPort, "the port for Redis clients, or 0 for any port"),
             ReaderPort = hasReaderPort ? readerPort : null,
+            Zone = settings.GetZone(),
             LeaderTimeout = TimeSpan.FromMilliseconds(settings.GetInteger(
                 "LEADER_TIMEOUT_MS",
                 min: 1,

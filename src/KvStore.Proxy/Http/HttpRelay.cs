@@ -90,7 +90,8 @@ internal sealed class HttpRelay(
         while (remaining > TimeSpan.Zero
             && await WaitForLeaderAsync(remaining, attemptedAt, context.RequestAborted) is { } leader)
         {
-            afterIndex = history.IsInDoubt ? afterIndex : leader.CommitIndex;
+            // The log of a recovered cluster can be shorter than that of the first attempt.
+            afterIndex = Math.Min(history.IsInDoubt ? afterIndex : long.MaxValue, leader.CommitIndex);
             var relayed = request.IsRecoverable ? history.StartAttempt(leader, afterIndex) : null;
             attemptedAt = time.GetTimestamp();
             var attempt = await TryRelayAsync(

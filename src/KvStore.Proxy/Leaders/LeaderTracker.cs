@@ -252,6 +252,13 @@ internal sealed class LeaderTracker(
         var address = _discovery.LeaderAddress;
         var (claim, info, _) = address is null ? default : _answers.GetValueOrDefault(address);
         var leader = claim is null || IsSuperseded(claim) ? null : Confirm(address!, claim, info);
+        if (_leaderInfo is not null && _discovery.IsFormerCluster(_leaderInfo.ClusterId))
+        {
+            _leaderInfo = null; // Its followers would serve readers data that the recovery has discarded.
+            _latest!.HasVanished = true;
+            _retirement.CancelAfter(TimeSpan.Zero);
+        }
+
         SetCurrent(leader == _failed ? null : leader);
         ChooseReaders();
     }
@@ -269,12 +276,20 @@ internal sealed class LeaderTracker(
                 && answer.Info is { SupportsReaders: true, RedisListener: not null } info
                 && (info.Id, info.ClusterId) == (member.Id, _leaderInfo.ClusterId))
             {
-                nodes.Add(answer.Claim with { Term = 0 }); // A reader's session outlasts terms.
+                // A reader's session outlasts terms.
+                nodes.Add(answer.Claim with { Term = 0, Proximity = GetProximity(member) });
             }
         }
 
         Readers.Update(nodes, nodes.Find(node => node.NodeId == _leaderInfo!.Id));
     }
+
+    private Proximity GetProximity(MemberInfo member) => member switch
+    {
+        _ when options.Zone is null || member.Zone == options.Zone => Proximity.Local,
+        { IsReadReplica: false } => Proximity.RemoteVoter,
+        _ => Proximity.RemoteReadReplica,
+    };
 
     // A leader that hands over, or has learned of its successor, still finishes its requests.
     private bool HasVanished(Upstream leader, NodeInfo successor) =>

@@ -1,8 +1,8 @@
 namespace KvStore.Proxy;
 
 /// <summary>
-/// Spreads the clients of the reader endpoint evenly over the followers that the leader lists, or puts them on the
-/// leader if there are none. This class is thread-safe.
+/// Spreads the clients of the reader endpoint evenly over the nearest followers that the leader lists, or puts them on
+/// the leader if none is as near. This class is thread-safe.
 /// </summary>
 /// <remarks>
 /// A node that is no longer listed is retired, and its sessions leave at once. One that merely has more than its share
@@ -107,9 +107,11 @@ internal sealed class ReaderBalancer(TimeProvider time)
 
     private void Rebalance()
     {
-        var working = _backends.FindAll(backend => !backend.IsSuspended);
-        var followers = working.FindAll(backend => backend.Node.Claim != _leader);
-        _preferred = followers is not [] ? followers : working is not [] ? working : [.. _backends];
+        var ranks = _backends.GroupBy(backend => (
+            backend.IsSuspended,
+            backend.Node.Claim.Proximity,
+            IsSpared: !backend.IsSuspended && backend.Node.Claim == _leader));
+        _preferred = ranks.MinBy(rank => rank.Key)?.ToList() ?? [];
 
         // Clients that are opened together are often equally busy, so those that move are a random sample.
         var placements = _placements.Values.Shuffle().ToList();

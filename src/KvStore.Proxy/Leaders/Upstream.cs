@@ -38,4 +38,21 @@ internal sealed class Upstream(NodeClaim claim, CancellationToken retired)
 /// <param name="RedisUsesTls">Whether the Redis listener requires TLS.</param>
 /// <param name="WriteTimeout">How long it lets a request wait for its quorum.</param>
 internal sealed record NodeClaim(
-    string NodeId, long Term, Uri Address, DnsEndPoint? RedisEndPoint, bool RedisUsesTls, TimeSpan WriteTimeout);
+    string NodeId, long Term, Uri Address, DnsEndPoint? RedisEndPoint, bool RedisUsesTls, TimeSpan WriteTimeout)
+{
+    /// <summary>How near the node is to the proxy. It is set only for a node that serves readers.</summary>
+    public Proximity Proximity { get; init; }
+}
+
+/// <summary>How near a node is to the proxy, from the nearest to the most distant.</summary>
+internal enum Proximity
+{
+    /// <summary>The node is in the proxy's zone, or the proxy has no zone.</summary>
+    Local,
+
+    /// <summary>The node is a voter elsewhere. Voters are usually in one region, as writes wait for them.</summary>
+    RemoteVoter,
+
+    /// <summary>The node is a read replica elsewhere, perhaps in another region.</summary>
+    RemoteReadReplica,
+}

@@ -144,6 +144,17 @@ internal sealed class RequestLog(MemoryAccount? account = null) : IDisposable
         }
     }
 
+    /// <summary>Prepares for a leader whose log may be shorter, because the cluster has been recovered.</summary>
+    /// <returns>The new <see cref="AfterIndex"/>.</returns>
+    public long LimitAfterIndex(long commitIndex)
+    {
+        lock (_gate)
+        {
+            _next = null;
+            return AfterIndex = Math.Min(AfterIndex, commitIndex);
+        }
+    }
+
     public void Dispose()
     {
         lock (_gate)

@@ -201,9 +201,10 @@ internal sealed class SessionAttacher(
         {
             await using (timeout.Token.Register(connection.Stream.Abort))
             {
-                var attempt = state.Attempts.StartAttempt(node, state.Requests.AfterIndex);
+                var attempt = state.Attempts.StartAttempt(node, state.Requests.LimitAfterIndex(node.CommitIndex));
                 var handshake = new RelayHandshake(id, (IPEndPoint)client.RemoteEndPoint!, attempt)
                 {
+                    Zone = endpoint.Options.Zone,
                     Reader = reader is null ? null : new(GetPrimaryEndPoint(), _redirectId, _isRedirectKnown),
                 };
                 var isFull = !_ticket.IsAdmitted && !endpoint.Admission.HasRoom;

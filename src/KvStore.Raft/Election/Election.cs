@@ -108,7 +108,7 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
 
         // Rule 17: having moved to the candidate's term, this node grants nothing more to earlier leaders.
         var leaseRemainingMs = (long)Math.Ceiling((state.GrantedLease.ExpiresAt - state.Now).TotalMilliseconds);
-        state.Output.SendAfterSync(peer, new VoteResponse(isGranted, IsLearner: !state.IsVoter)
+        state.Output.SendAfterSync(peer, new VoteResponse(isGranted, IsLearner: !state.IsStoreListed)
         {
             LeaseRemainingMs = Math.Max(leaseRemainingMs, 0),
             LeaseHolderId = state.GrantedLease.HolderId,
@@ -192,7 +192,7 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
     public bool IsUpToDate(LogPosition lastPosition) => !lastPosition.IsOlderThan(state.Log.LastPosition);
 
     /// <summary>Whether the latest configuration, committed or not, lists the sender's store (Rule 11).</summary>
-    public bool IsFromVoter(Peer peer, Message response) => peer.Role != MemberRole.Learner
+    public bool IsFromVoter(Peer peer, Message response) => peer.Role.IsVoting
         && state.Log.ConfigAt(state.LastIndex)?.GetStoreId(peer.Id) == response.StoreId;
 
     private void VoteFor(string nodeId)

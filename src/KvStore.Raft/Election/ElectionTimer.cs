@@ -229,7 +229,7 @@ internal sealed class ElectionTimer(RaftState state)
         var rank = 0;
         foreach (var peer in state.Peers)
         {
-            if (peer is { IsConnected: true, Role: not MemberRole.Learner }
+            if (peer is { IsConnected: true, Role.IsVoting: true }
                 && peer != state.Follower!.Leader
                 && GoesFirst(peer))
             {

@@ -114,5 +114,5 @@ internal sealed class LeaderLease(RaftState state, LeaderState leader, List<Gran
     private bool IsGivenUp(GrantedLease lease) => lease.HolderId is { } holder
         ? holder == state.Options.NodeId || leader.FindFollower(holder) is { HasResponded: true }
         : Array.TrueForAll(
-            leader.Followers, static follower => follower.HasResponded || follower.Peer.Role == MemberRole.Learner);
+            leader.Followers, static follower => follower.HasResponded || !follower.Peer.Role.IsVoting);
 }

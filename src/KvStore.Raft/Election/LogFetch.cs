@@ -81,7 +81,7 @@ internal sealed class LogFetch(RaftState state, ElectionTimer timer, Election el
     private void Respond(Peer peer, FetchRequest request)
     {
         // A leader's snapshot does what the requester wants, and would be lost if another took its place.
-        if (snapshots.IsInstalling || (state.Leader is not null && peer.SnapshotIndex > 0))
+        if (snapshots.IsInstalling || (state.Leader is not null && peer.Snapshot is not null))
         {
             return;
         }
@@ -92,7 +92,10 @@ internal sealed class LogFetch(RaftState state, ElectionTimer timer, Election el
         var firstIndex = matchIndex + 1;
         if (firstIndex < state.FirstIndex)
         {
-            snapshots.StartSending(peer, requesterPosition, matchIndex);
+            if (!snapshots.TryResume(peer, request.Snapshot))
+            {
+                snapshots.StartSending(peer, requesterPosition, matchIndex);
+            }
         }
         else if (firstIndex <= state.PersistedIndex)
         {

@@ -25,7 +25,7 @@ internal sealed class PreVoting(
     /// <summary>When <see cref="Tick"/> next has work to do, unless this node is a candidate.</summary>
     public TimeSpan NextTimer => timer.NextPreVoteAt ?? state.Now;
 
-    // Another fetch request would restart the snapshot, and a large snapshot would never complete.
+    // Another fetch request would make the sender repeat the chunks that are on their way.
     private bool IsFetchingSnapshot => state.Now - snapshots.LastFetchedChunkAt < MaxChunkInterval;
 
     // Rule 11: only the first node in NODES may campaign with nothing but a bootstrap configuration in its log.
@@ -124,7 +124,7 @@ internal sealed class PreVoting(
         // loop it would win every election and never commit anything.
         var couldVote = !state.HasActiveLeader
             && !election.IsAwaitingOutcome
-            && state.IsVoter
+            && state.IsStoreListed
             && !state.Cooldowns.IsCoolingDown(peer, limit: 2 * ElectionTimer.NoLeaderTimeout)
             && !membership.IsFormerMember(peer, request.LastPosition);
         var isUpToDate = election.IsUpToDate(request.LastPosition);
@@ -165,8 +165,13 @@ internal sealed class PreVoting(
     /// </remarks>
     public IEnumerable<ClockReading> EstimatePeerClocks()
     {
-        foreach (var (response, sentAt, receivedAt) in _preVotes.Values)
+        foreach (var (peer, (response, sentAt, receivedAt)) in _preVotes)
         {
+            if (peer.Role == MemberRole.ReadReplica && !response.Clock.IsClusterTime)
+            {
+                continue; // Its wall clock has no vote either.
+            }
+
             // A candidate sends no pre-votes, so it keeps those that began its campaign, however long that has taken.
             if (election.CampaignedAt - sentAt >= RaftState.ResponseTimeout)
             {
@@ -244,7 +249,8 @@ internal sealed class PreVoting(
                 preVote => (preVote.Response.LastPosition.Term, preVote.Response.LastPosition.Index));
             _fetchStartedAt = state.Now;
             state.Output.Emit(new RaftEvent.LogFetchStarted(source.Id, state.LastIndex));
-            state.Output.Send(source, new FetchRequest(state.Terms.StartsSince(state.CommitIndex), state.LastIndex));
+            var terms = state.Terms.StartsSince(state.CommitIndex);
+            state.Output.Send(source, new FetchRequest(terms, state.LastIndex) { Snapshot = snapshots.Received });
             timer.IsPreCandidate = false; // Until the next round, which starts early when the fetch completes.
         }
     }

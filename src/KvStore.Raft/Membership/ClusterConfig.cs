@@ -12,8 +12,14 @@ public sealed record ClusterConfig(
     [property: JsonPropertyName("Voters")] IReadOnlyList<Member> Members,
     int Format = 0)
 {
-    /// <summary>The largest number of members, including learners.</summary>
+    /// <summary>The largest number of members, including learners and read replicas.</summary>
     public const int MaxMembers = 9;
+
+    /// <summary>
+    /// The clusters that this one has been recovered from, oldest first and separated by commas; null for none.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public string? FormerClusterIds { get; init; }
 
     /// <summary>Returns the member with a node ID, or null if there is none.</summary>
     public Member? Find(string nodeId)

@@ -17,10 +17,10 @@ internal sealed class JointQuorum(IReadOnlyList<Member> members, string nodeId)
         members.FirstOrDefault(member => member.NodeId == nodeId)?.Role ?? MemberRole.Learner;
 
     /// <summary>Whether the halves differ.</summary>
-    public bool IsJoint { get; } = members.Any(member => member.Role is MemberRole.Incoming or MemberRole.Outgoing);
+    public bool IsJoint { get; } = members.Any(member => member.Role.IsChanging);
 
     /// <summary>The number of members that are in at least one half.</summary>
-    public int VoterCount { get; } = members.Count(member => member.Role != MemberRole.Learner);
+    public int VoterCount { get; } = members.Count(member => member.Role.IsVoting);
 
     public bool HasLearners { get; } = members.Any(member => member.Role == MemberRole.Learner);
 

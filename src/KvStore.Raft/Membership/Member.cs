@@ -17,4 +17,9 @@ public sealed record Member(
     string StoreId,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] string? Url = null,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] MemberRole Role = MemberRole.Voter,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool WasAdded = false);
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool WasAdded = false)
+{
+    /// <summary>The place that the node can fail with, as it last announced it; null for none.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public string? Zone { get; init; }
+}

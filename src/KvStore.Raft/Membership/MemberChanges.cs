@@ -1,8 +1,8 @@
 namespace KvStore.Raft;
 
 /// <summary>
-/// Adds, promotes and removes members, for the leader of one term (Rules 11 and 22). The log holds the whole state of a
-/// change, so the next leader continues it.
+/// Adds, promotes, demotes and removes members, for the leader of one term (Rules 11 and 22). The log holds the whole
+/// state of a change, so the next leader continues it.
 /// </summary>
 /// <remarks>
 /// Voters change through a joint configuration (section 6 of the Raft paper). Changing one voter at a time without it
@@ -21,10 +21,17 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
     private bool IsConfigCommitted => leader.HasCommittedInTerm && state.Log.Configs[^1].Index <= state.CommitIndex;
 
     /// <inheritdoc cref="RaftNode.AddMember"/>
-    public MemberChangeRefusal? Add(string nodeId, string url) => Accept(new Request(nodeId, url));
+    public MemberChangeRefusal? Add(string nodeId, string url, bool isReadReplica) =>
+        Accept(new Request(nodeId, isReadReplica ? MemberRole.ReadReplica : MemberRole.Voter, url));
+
+    /// <inheritdoc cref="RaftNode.PromoteMember"/>
+    public MemberChangeRefusal? Promote(string nodeId) => Accept(new Request(nodeId, MemberRole.Voter));
+
+    /// <inheritdoc cref="RaftNode.DemoteMember"/>
+    public MemberChangeRefusal? Demote(string nodeId) => Accept(new Request(nodeId, MemberRole.ReadReplica));
 
     /// <inheritdoc cref="RaftNode.RemoveMember"/>
-    public MemberChangeRefusal? Remove(string nodeId) => Accept(new Request(nodeId, Url: null));
+    public MemberChangeRefusal? Remove(string nodeId) => Accept(new Request(nodeId, Goal: null));
 
     /// <summary>Logs an accepted request, or the next step of a change that is ready for it.</summary>
     /// <param name="isCheckDue">Whether to look for work although no change is in progress.</param>
@@ -47,6 +54,14 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
     }
 
     private static MemberChangeRefusal Conflict(string reason) => new(RefusalKind.Conflict, reason);
+
+    // What a member will be once its current change is complete; null if it will be gone.
+    private static MemberRole? GetGoal(Member member) => member.Role switch
+    {
+        MemberRole.Outgoing => null,
+        MemberRole.ReadReplica or MemberRole.Demoting => MemberRole.ReadReplica,
+        _ => MemberRole.Voter,
+    };
 
     private MemberChangeRefusal? Accept(Request request)
     {
@@ -71,10 +86,16 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
             return new(RefusalKind.Busy, "An election or another configuration change is in progress. Try again.");
         }
 
-        return request.Url is null ? CheckRemoval(request.NodeId) : CheckAddition(request.NodeId, request.Url);
+        if (request.Goal == MemberRole.ReadReplica && state.Format < FormatVersions.ReadReplicas)
+        {
+            return Conflict($"Read replicas need format {FormatVersions.ReadReplicas}, and the cluster has format "
+                + $"{state.Format}. Upgrade and start all of its nodes first.");
+        }
+
+        return request.Url is null ? CheckChange(request) : CheckAddition(request.NodeId, request.Url, request.Goal);
     }
 
-    private MemberChangeRefusal? CheckAddition(string nodeId, string url)
+    private MemberChangeRefusal? CheckAddition(string nodeId, string url, MemberRole? goal)
     {
         if (Config.Find(nodeId) is { } existing)
         {
@@ -83,9 +104,16 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
                 return new(RefusalKind.Busy, $"{nodeId} is being removed. Add it back when that is complete.");
             }
 
-            return existing.Url == url
+            if (existing.Url != url)
+            {
+                return Conflict(
+                    $"{nodeId} is already a member, at {existing.Url}. Choose another ID, or remove it first.");
+            }
+
+            var (kind, verb) = goal == MemberRole.Voter ? ("read replica", "promote") : ("voter", "demote");
+            return GetGoal(existing) == goal
                 ? null
-                : Conflict($"{nodeId} is already a member, at {existing.Url}. Choose another ID, or remove it first.");
+                : Conflict($"{nodeId} is already a member, as a {kind}. To change that, {verb} it.");
         }
 
         if (Config.Members.FirstOrDefault(member => member.Url == url) is { } owner)
@@ -98,15 +126,16 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
             : Conflict($"A cluster has at most {ClusterConfig.MaxMembers} members. Remove one first.");
     }
 
-    private MemberChangeRefusal? CheckRemoval(string nodeId)
+    private MemberChangeRefusal? CheckChange(Request request)
     {
-        if (Config.Find(nodeId) is not { } member)
+        if (Config.Find(request.NodeId) is not { } member)
         {
             var ids = string.Join(", ", Config.Members.Select(other => other.NodeId));
-            return new(RefusalKind.UnknownMember, $"'{nodeId}' is not a member. The members are {ids}.");
+            return new(RefusalKind.UnknownMember, $"'{request.NodeId}' is not a member. The members are {ids}.");
         }
 
-        if (member.Role is MemberRole.Learner or MemberRole.Outgoing)
+        var keepsVoters = !member.Role.IsVoting && request.Goal != MemberRole.Voter;
+        if (keepsVoters || GetGoal(member) == request.Goal)
         {
             return null;
         }
@@ -116,6 +145,26 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
             return new(RefusalKind.Busy, "Another membership change is in progress. Try again when it is complete.");
         }
 
+        return request.Goal == MemberRole.Voter ? CheckPromotion(member.NodeId) : CheckLossOfVoter(member);
+    }
+
+    // A voter that is behind would hold up every write that needs it.
+    private MemberChangeRefusal? CheckPromotion(string nodeId)
+    {
+        if (!IsReadyToVote(leader.FindFollower(nodeId)!))
+        {
+            return new(RefusalKind.Busy, $"{nodeId} can vote only once it is running, healthy and has caught up.");
+        }
+
+        return HasHealthyMajorityWithOneMore()
+            ? null
+            : RefuseForHealth($"With {nodeId}, too few voters would be healthy to elect a leader. Start or remove the "
+                + "nodes that are down first.");
+    }
+
+    private MemberChangeRefusal? CheckLossOfVoter(Member member)
+    {
+        var nodeId = member.NodeId;
         var remaining = Config.Members.Where(other => other.Role == MemberRole.Voter && other != member).ToList();
         if (remaining.Count == 0)
         {
@@ -160,7 +209,7 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
         : leader.FindFollower(member.NodeId) is { IsPaused: false } follower && rebuildGrants.IsHealthy(follower);
 
     // Whether a voter may only seem unhealthy, because it has had no time to respond to a new leader.
-    private bool IsUndecided(Member member) => member.Role != MemberRole.Learner
+    private bool IsUndecided(Member member) => member.Role.IsVoting
         && leader.FindFollower(member.NodeId) is { IsPaused: false, IsDamaged: false } follower
         && leader.IsInGracePeriod(follower.Peer)
         && !IsHealthy(member);
@@ -171,20 +220,30 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
 
     private void Start(Request request)
     {
-        var member = Config.Find(request.NodeId);
-        if (request.Url is not null && member is null)
+        if (Config.Find(request.NodeId) is not { } member)
         {
-            var learner = new Member(request.NodeId, StoreId: "", request.Url, MemberRole.Learner, WasAdded: true);
-            var index = AppendStep(Config with { Members = [.. Config.Members, learner] });
-            state.Output.Emit(new RaftEvent.LearnerAdded(learner.NodeId, request.Url, index));
+            var role = request.Goal == MemberRole.Voter ? MemberRole.Learner : MemberRole.ReadReplica;
+            var added = new Member(request.NodeId, StoreId: "", request.Url, role, WasAdded: true);
+            var index = AppendStep(Config with { Members = [.. Config.Members, added] });
+            state.Output.Emit(role == MemberRole.Learner
+                ? new RaftEvent.LearnerAdded(added.NodeId, request.Url!, index)
+                : new RaftEvent.ReadReplicaAdded(added.NodeId, index));
         }
-        else if (request.Url is null && member!.Role == MemberRole.Learner)
+        else if (GetGoal(member) == request.Goal)
         {
-            Complete(member);
+            return; // The request is a repetition.
         }
-        else if (request.Url is null && member!.Role == MemberRole.Voter)
+        else if (request.Goal == MemberRole.Voter)
         {
-            EnterJointConfig(member with { Role = MemberRole.Outgoing });
+            EnterJointConfig(member with { Role = MemberRole.Incoming });
+        }
+        else if (member.Role.IsVoting)
+        {
+            EnterJointConfig(member with { Role = request.Goal is null ? MemberRole.Outgoing : MemberRole.Demoting });
+        }
+        else
+        {
+            Complete(member, request.Goal);
         }
     }
 
@@ -216,10 +275,7 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
 
         foreach (var follower in leader.Followers)
         {
-            if (follower is { Peer.Role: MemberRole.Learner, IsPaused: false }
-                && leader.IsKeepingUp(follower)
-                && rebuildGrants.IsHealthy(follower)
-                && HasHealthyMajorityWithOneMore())
+            if (follower.Peer.Role == MemberRole.Learner && IsReadyToVote(follower) && HasHealthyMajorityWithOneMore())
             {
                 EnterJointConfig(Config.Find(follower.Peer.Id)! with { Role = MemberRole.Incoming });
                 return true;
@@ -228,6 +284,9 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
 
         return false;
     }
+
+    private bool IsReadyToVote(Progress follower) =>
+        !follower.IsPaused && leader.IsKeepingUp(follower) && rebuildGrants.IsHealthy(follower);
 
     private bool HasHealthyMajorityWithOneMore()
     {
@@ -244,18 +303,18 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
     // An outgoing leader transfers leadership instead, so that a leader is always in its own configuration.
     private bool TryLeaveJointConfig()
     {
-        if (!state.Quorum.IsJoint || state.Quorum.OwnRole == MemberRole.Outgoing)
+        if (!state.Quorum.IsJoint || state.Quorum.OwnRole.IsLosingVote)
         {
             return false;
         }
 
-        var member = Config.Members.First(member => member.Role is MemberRole.Incoming or MemberRole.Outgoing);
-        if (member.Role == MemberRole.Outgoing && !TryDrain(leader.FindFollower(member.NodeId)!))
+        var member = Config.Members.First(member => member.Role.IsChanging);
+        if (member.Role.IsLosingVote && !TryDrain(leader.FindFollower(member.NodeId)!))
         {
             return false;
         }
 
-        Complete(member);
+        Complete(member, GetGoal(member));
         return true;
     }
 
@@ -271,11 +330,11 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
 
         var (index, deadline) = _drain ??= (state.LastIndex, state.Now + RaftState.ResponseTimeout);
         var acknowledged = leader.Followers.Count(
-            follower => follower.Peer.Role != MemberRole.Learner && follower.Visible.UpTo >= index);
+            follower => follower.Peer.Role.IsVoting && follower.Visible.UpTo >= index);
 
         // The joint configuration has lowered a default W, but earlier writes still wait for that of the old voters.
         var writeQuorum = Config.Settings.IsWriteQuorumDefault
-            ? Quorums.GetDefaultWriteQuorum(Config.Members.Count(member => member.Role != MemberRole.Learner))
+            ? Quorums.GetDefaultWriteQuorum(Config.Members.Count(member => member.Role.IsVoting))
             : Config.Settings.WriteQuorum;
         var isDrained = acknowledged >= writeQuorum && outgoing.Visible.UpTo >= index;
         if (!isDrained && state.IsActive(outgoing.Peer) && state.Now < deadline)
@@ -290,27 +349,32 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
         return false;
     }
 
-    private void Complete(Member member)
+    private void Complete(Member member, MemberRole? goal)
     {
-        var isAdded = member.Role == MemberRole.Incoming;
-        var config = isAdded ? Config.With(member with { Role = MemberRole.Voter }) : Config.Without(member.NodeId);
+        var config = goal is { } role ? Config.With(member with { Role = role }) : Config.Without(member.NodeId);
         var index = AppendStep(config.WithFittedSettings());
-        state.Output.Emit(isAdded
-            ? new RaftEvent.MemberAdded(member.NodeId, index)
-            : new RaftEvent.MemberRemoved(member.NodeId, index));
+        state.Output.Emit(goal switch
+        {
+            null => new RaftEvent.MemberRemoved(member.NodeId, index),
+            MemberRole.Voter => new RaftEvent.MemberAdded(member.NodeId, index),
+            _ => new RaftEvent.ReadReplicaAdded(member.NodeId, index),
+        });
     }
 
-    // An initial member announces its own address, so the members of a relocated cluster get their new ones.
+    // An initial member announces its own address, so the members of a relocated cluster get their new ones. A zone is
+    // recorded so that it is still known when its nodes are gone.
     private bool TryRecordAddresses()
     {
         var config = Config;
         for (var i = 0; i < config.Members.Count; i++)
         {
             var member = config.Members[i];
-            var url = member.NodeId == state.Options.NodeId ? state.Options.Url : GetAnnouncedUrl(member);
-            if (!member.WasAdded && url is not null && url != member.Url)
+            var (url, zone) = GetAnnouncement(member);
+            url = member.WasAdded ? member.Url : url ?? member.Url;
+            zone = state.Format >= FormatVersions.ReadReplicas ? zone : member.Zone;
+            if (url != member.Url || zone != member.Zone)
             {
-                config = config.With(member with { Url = url });
+                config = config.With(member with { Url = url, Zone = zone });
             }
         }
 
@@ -326,16 +390,26 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
     // The quorums of two configurations overlap only if those are one step apart.
     private long AppendStep(ClusterConfig config)
     {
-        var changingCount = config.Members.Count(member => member.Role is MemberRole.Incoming or MemberRole.Outgoing);
+        var changingCount = config.Members.Count(member => member.Role.IsChanging);
         Invariant.Check(
             IsConfigCommitted && changingCount <= 1,
             $"Election Safety: entry {state.LastIndex + 1} would overlap another step of a membership change.");
         return state.AppendConfig(config);
     }
 
-    private string? GetAnnouncedUrl(Member member) =>
-        leader.FindFollower(member.NodeId) is { IsProbed: true } follower ? follower.Peer.Url : null;
+    private (string? Url, string? Zone) GetAnnouncement(Member member)
+    {
+        if (member.NodeId == state.Options.NodeId)
+        {
+            return (state.Options.Url, state.Options.Zone);
+        }
 
-    /// <param name="Url">The address of the node to add; null to remove the node.</param>
-    private sealed record Request(string NodeId, string? Url);
+        return leader.FindFollower(member.NodeId) is { IsProbed: true, Peer: var peer }
+            ? (peer.Url, peer.Zone)
+            : (member.Url, member.Zone);
+    }
+
+    /// <param name="Goal">What the node is to become: a voter, a read replica, or with null no member.</param>
+    /// <param name="Url">The address of a node to add; null to change a member.</param>
+    private sealed record Request(string NodeId, MemberRole? Goal, string? Url = null);
 }

@@ -23,8 +23,8 @@ internal sealed class Membership(RaftState state)
         var options = state.Options;
         var format = Math.Max(CommonFormat, state.Format);
         var members = state.Peers
-            .Select(peer => new Member(peer.Id, getStoreId(peer), peer.Url))
-            .Prepend(new Member(options.NodeId, state.StoreId, options.Url));
+            .Select(peer => new Member(peer.Id, getStoreId(peer), peer.Url) { Zone = peer.Zone })
+            .Prepend(new Member(options.NodeId, state.StoreId, options.Url) { Zone = options.Zone });
         var settings = options.Settings with { PreferredLeader = options.PreferredLeader ?? options.NodeId };
         state.ClusterId = CreateId();
         state.BootstrapIndex = state.LastIndex;

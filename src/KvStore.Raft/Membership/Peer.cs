@@ -17,6 +17,9 @@ public sealed class Peer
     /// <summary>The address that the peer announced for itself when it last connected; null for none.</summary>
     public string? Url { get; internal set; }
 
+    /// <summary>The zone that the peer announced when it last connected; null for none.</summary>
+    public string? Zone { get; internal set; }
+
     /// <summary>Whether a connection to the peer is open.</summary>
     public bool IsConnected { get; internal set; }
 
@@ -37,10 +40,13 @@ public sealed class Peer
     /// <summary>Why the peer refuses to join this node's cluster; null if it has not refused.</summary>
     public string? RejectionReason { get; internal set; }
 
-    /// <summary>The index of the snapshot that is being sent to the peer; 0 for none.</summary>
-    public long SnapshotIndex { get; internal set; }
+    /// <summary>The snapshot that the driver must keep open for the peer; null for none.</summary>
+    public OutgoingSnapshot? Snapshot { get; internal set; }
 
-    /// <summary>The number of the last snapshot chunk that the driver was asked to send to the peer.</summary>
+    /// <summary>The index of the snapshot that is being sent to the peer; 0 for none, or if it is suspended.</summary>
+    public long SnapshotIndex => Snapshot is { IsSuspended: false } snapshot ? snapshot.Index : 0;
+
+    /// <summary>The highest chunk number of the latest snapshot that the driver was asked to send the peer.</summary>
     public int LastChunkNumber { get; internal set; }
 
     /// <summary>How often in a row the peer has failed as a leader, or in becoming one (Rule 13).</summary>
@@ -58,12 +64,6 @@ public sealed class Peer
     /// <summary>When a non-member is next sent <see cref="NotMember"/>.</summary>
     internal TimeSpan NextNoticeAt { get; set; }
 
-    /// <inheritdoc cref="InstallSnapshot.SnapshotId"/>
-    internal long SnapshotId { get; set; }
-
-    /// <summary>When a snapshot chunk was last sent to the peer.</summary>
-    internal TimeSpan LastChunkSentAt { get; set; }
-
-    /// <summary>For how much of the time since then this node or the peer is known to have been blocked.</summary>
-    internal TimeSpan BlockedSinceLastChunk { get; set; }
+    /// <summary>What the current connection can carry.</summary>
+    internal LinkEstimate Link { get; set; } = new();
 }

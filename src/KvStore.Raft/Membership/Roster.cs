@@ -155,7 +155,7 @@ internal sealed class Roster(RaftState state, LogPosition? removedAt)
 
         // A new member replays old configurations, which can list an earlier node with the same ID.
         var self = _committed.Find(state.Options.NodeId);
-        var isPromoted = self is { Role: not MemberRole.Learner }
+        var isPromoted = self is { Role: not MemberRole.Learner, StoreId.Length: > 0 }
             && (Status == MemberStatus.Active || self.StoreId == state.StoreId);
         return isPromoted ? MemberStatus.Active : MemberStatus.Joining;
     }

@@ -109,8 +109,7 @@ internal sealed class EntrySender(RaftState state, LeaderState leader, SnapshotT
             HasMajority = leader.ClaimsMajority,
             ClusterTimeMs = state.Clock.GetTimeMs(state.Now),
             VisibleIndexes = Array.ConvertAll(
-                leader.Followers,
-                static follower => follower.Peer.Role == MemberRole.Learner ? 0 : follower.Visible.UpTo),
+                leader.Followers, static follower => follower.Peer.Role.IsVoting ? follower.Visible.UpTo : 0),
             LeaseRequestMs = leader.Lease.RequestMs,
             LeaseDurationMs = leader.Lease.DurationMs,
             Health = state.Health,
@@ -128,6 +127,14 @@ internal sealed class EntrySender(RaftState state, LeaderState leader, SnapshotT
         follower.NextIndex = lastIndex + 1;
         follower.EntriesSentAt = state.Now;
         follower.SentCommitIndex = state.CommitIndex;
+
+        // Less than a full message says nothing about the bandwidth.
+        var inflightBytes = state.Log.BytesBetween(follower.MatchIndex, lastIndex);
+        if (inflightBytes >= state.Options.Limits.MaxMessageBytes)
+        {
+            follower.Peer.Link.OnSent(lastIndex, inflightBytes, state.Now);
+        }
+
         var count = (int)(lastIndex - firstIndex + 1);
         state.Output.SendEntries(follower.Peer, CreateAppendEntries(firstIndex, count, lagMs));
     }
@@ -196,7 +203,7 @@ internal sealed class EntrySender(RaftState state, LeaderState leader, SnapshotT
     private bool IsSnapshotFaster(Progress follower) =>
         follower.NextIndex == 1
         && !state.IsDamaged
-        && state.Log.BytesBetween(0, state.Log.AppliedIndex) > state.Options.Limits.MaxInflightBytes;
+        && state.Log.BytesBetween(0, state.Log.AppliedIndex) > state.Options.Limits.MinWindowBytes;
 
     private bool CanSendEntries(Progress follower) =>
         follower is { IsProbed: true, IsPaused: false, Peer: { IsConnected: true, SnapshotIndex: 0 } }
@@ -209,7 +216,7 @@ internal sealed class EntrySender(RaftState state, LeaderState leader, SnapshotT
     {
         var limits = state.Options.Limits;
         var lastSentIndex = follower.NextIndex - 1;
-        return state.Log.BytesBetween(follower.MatchIndex, lastSentIndex) < limits.MaxInflightBytes
+        return state.Log.BytesBetween(follower.MatchIndex, lastSentIndex) < state.GetWindowBytes(follower.Peer)
             && state.Log.BytesBetween(follower.Visible.UpTo, lastSentIndex) < limits.MaxPendingBytes
             && lastSentIndex - follower.Visible.UpTo < limits.MaxPendingEntries
             && follower.LastResponse is not { IsApplyBehind: true };

@@ -158,6 +158,7 @@ internal sealed class FollowerState(
         state.Output.SendAfterSync(leader, new AppendResponse(matchIndex, visibleIndex, visibleAbove)
         {
             ProbeNumber = _pendingProbeNumber,
+            Snapshot = _pendingProbeNumber > 0 ? snapshots.Received : null,
             NeedsProbe = !_isProbed,
             HasGap = _hasGap,
             Round = _readIndexRound,

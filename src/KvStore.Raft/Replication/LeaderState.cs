@@ -41,7 +41,7 @@ internal sealed class LeaderState(
     /// <summary>The latest read-index round, which every <see cref="AppendEntries"/> carries.</summary>
     public long ReadIndexRound { get; private set; }
 
-    public ProgressTracker Tracker => field ??= new(state, this, membership);
+    public ProgressTracker Tracker => field ??= new(state, this, membership, snapshots);
 
     public EntrySender Sender => field ??= new(state, this, snapshots);
 
@@ -154,7 +154,7 @@ internal sealed class LeaderState(
         membership.UpdateVoters(_followers);
         foreach (var removed in previous.Except(_followers))
         {
-            removed.Peer.SnapshotIndex = 0;
+            removed.Peer.Snapshot = null;
         }
 
         foreach (var added in _followers.Except(previous))
@@ -172,13 +172,13 @@ internal sealed class LeaderState(
     /// <summary>Makes the next heartbeat due at once.</summary>
     public void RequestHeartbeat() => _nextHeartbeatAt = TimeSpans.Min(_nextHeartbeatAt, state.Now);
 
-    /// <summary>Counts the followers on which an entry is persisted and visible. New members do not count.</summary>
+    /// <summary>Counts the voting followers on which an entry is persisted and visible.</summary>
     public int CountAcknowledgements(long index)
     {
         var count = 0;
         foreach (var follower in _followers)
         {
-            count += follower.Peer.Role != MemberRole.Learner && follower.Visible.Contains(index) ? 1 : 0;
+            count += follower.Peer.Role.IsVoting && follower.Visible.Contains(index) ? 1 : 0;
         }
 
         return count;
@@ -273,7 +273,7 @@ internal sealed class LeaderState(
     }
 
     private IEnumerable<long> EstimateWallClocks() => _followers
-        .Where(follower => state.IsActive(follower.Peer))
+        .Where(follower => follower.Peer.Role != MemberRole.ReadReplica && state.IsActive(follower.Peer))
         .Select(follower => follower.WallClockOffsetMs + (long)state.Now.TotalMilliseconds)
         .OfType<long>()
         .Append(state.WallClockMs);

@@ -12,7 +12,7 @@ public sealed class Progress
     public bool IsProbed { get; internal set; }
 
     /// <summary>Whether the follower counts towards quorums, by its store (Rule 11) and its role (Rule 22).</summary>
-    public bool IsVoter => IsStoreListed && Peer.Role != MemberRole.Learner;
+    public bool IsVoter => IsStoreListed && Peer.Role.IsVoting;
 
     /// <summary>Whether the operator has paused replication to the follower.</summary>
     public bool IsPaused { get; internal set; }
@@ -44,7 +44,7 @@ public sealed class Progress
     internal string StoreId { get; set; } = "";
 
     /// <summary>Whether the committed configuration lists the follower's store, and that store is not stale.</summary>
-    internal bool IsStoreListed { get; set; }
+    public bool IsStoreListed { get; internal set; }
 
     /// <summary>Whether the store has lost acknowledged entries, which invalidates <see cref="MatchIndex"/>.</summary>
     internal bool IsStaleStore { get; set; }

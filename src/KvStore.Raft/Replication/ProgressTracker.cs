@@ -4,7 +4,8 @@ namespace KvStore.Raft;
 /// Keeps the leader's <see cref="Progress"/> of each follower true: a probe finds where the two logs match (Rule 8),
 /// and the follower's responses advance it from there.
 /// </summary>
-internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membership membership)
+internal sealed class ProgressTracker(
+    RaftState state, LeaderState leader, Membership membership, SnapshotTransfer snapshots)
 {
     private long _lastProbeNumber;
 
@@ -13,7 +14,8 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
     {
         var follower = leader.GetProgress(peer);
         follower.IsProbed = false;
-        peer.SnapshotIndex = 0;
+        peer.Snapshot?.IsSuspended = true;
+        peer.Link.ForgetInflight();
         if (!peer.IsConnected)
         {
             return;
@@ -40,7 +42,10 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
         var waitsForOnlyFollower = state.Quorum.VoterCount == 2 && writeQuorum > 0;
         foreach (var follower in leader.Followers)
         {
-            var snapshotIndex = follower.Peer.SnapshotIndex; // Even a learner's: it may replace a lost voter.
+            // Even a learner's snapshot counts, because it may replace a lost voter.
+            var snapshotIndex = follower.Peer is { IsConnected: true, Role: not MemberRole.ReadReplica } peer
+                ? peer.Snapshot?.Index ?? 0
+                : 0;
             if (waitsForOnlyFollower && follower is { IsVoter: true, IsProbed: true } && state.IsActive(follower.Peer))
             {
                 index = Math.Min(index, follower.MatchIndex);
@@ -90,6 +95,11 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
             return;
         }
 
+        if (response.LeaseRequestMs > follower.LastResponse?.LeaseRequestMs)
+        {
+            peer.Link.ObserveRoundTrip(state.Now - TimeSpan.FromMilliseconds(response.LeaseRequestMs));
+        }
+
         follower.LastResponse = response;
         follower.WallClockOffsetMs = response.WallClockMs - (long)state.Now.TotalMilliseconds;
         AdvanceMatchIndex(follower, response.MatchIndex);
@@ -98,6 +108,7 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
         {
             follower.LatestLoss = (state.Now, state.LastIndex);
             follower.Rewind();
+            peer.Link.ForgetInflight();
         }
         else if (follower.LatestLoss is var (lostAt, lastIndex) && HasRecovered(follower, lostAt, lastIndex))
         {
@@ -110,10 +121,11 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
         response.MatchIndex < latest.MatchIndex || response.LeaseRequestMs < latest.LeaseRequestMs;
 
     // On a link that keeps failing, a follower can make up for each loss and still fall further behind.
-    private bool HasRecovered(Progress follower, TimeSpan lostAt, long lastIndex) => follower.Peer.SnapshotIndex > 0
-        ? follower.Peer.LastChunkSentAt - lostAt > state.Timeouts.Yield
-        : leader.IsKeepingUp(follower)
-            || (follower.MatchIndex >= lastIndex && state.Now - lostAt > state.Timeouts.Yield);
+    private bool HasRecovered(Progress follower, TimeSpan lostAt, long lastIndex) =>
+        follower.Peer.Snapshot is { } snapshot
+            ? snapshot.LastChunkSentAt - lostAt > state.Timeouts.Yield
+            : leader.IsKeepingUp(follower)
+                || (follower.MatchIndex >= lastIndex && state.Now - lostAt > state.Timeouts.Yield);
 
     private void CompleteProbe(Progress follower, AppendResponse response)
     {
@@ -136,11 +148,17 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
             return;
         }
 
+        var peer = follower.Peer;
+        var hasLostChunks = peer.Snapshot is { HasStalled: true } snapshot
+            && response.MatchIndex < snapshot.Index
+            && (response.Snapshot?.ChunkCount ?? 0) < snapshot.NextChunkNumber;
         follower.IsProbed = true;
-        follower.LatestLoss = null;
+        follower.LatestLoss = hasLostChunks ? (state.Now, state.LastIndex) : null;
         follower.NextIndex = response.MatchIndex + 1;
         follower.CatchUpIndex = state.LastIndex;
         membership.UpdateVoters(leader.Followers);
+        peer.Link.ObserveRoundTrip(state.Now - follower.ProbeSentAt);
+        snapshots.TryResume(peer, response.Snapshot);
     }
 
     private void AdvanceMatchIndex(Progress follower, long matchIndex)
@@ -157,9 +175,14 @@ internal sealed class ProgressTracker(RaftState state, LeaderState leader, Membe
         var firstNewIndex = Math.Max(follower.MatchIndex + 1, leader.TermStartIndex);
         follower.MatchIndex = matchIndex;
         follower.NextIndex = Math.Max(follower.NextIndex, matchIndex + 1);
-        if (peer.SnapshotIndex > 0 && matchIndex >= peer.SnapshotIndex)
+        if (peer.Snapshot is null)
         {
-            peer.SnapshotIndex = 0;
+            peer.Link.OnAcknowledged(matchIndex, state.Now);
+        }
+        else if (matchIndex >= peer.Snapshot.Index)
+        {
+            peer.Snapshot = null;
+            peer.Link.ForgetInflight();
             follower.CatchUpIndex = state.LastIndex;
         }
 

@@ -5,11 +5,17 @@ namespace KvStore.Raft;
 /// compacted, either as the leader or in response to a <see cref="LogFetch"/>. A leader also sends one to an empty
 /// follower in place of a long log.
 /// </summary>
+/// <remarks>
+/// Whenever chunks may have been lost, the sender suspends the transfer. The receiver names the chunk that it needs in
+/// its next response to a probe, or its next fetch request, and the transfer resumes there. The snapshot stays open in
+/// the sender's process and is assembled in the receiver's, so it starts over if either of them restarts, or
+/// another node becomes the sender.
+/// </remarks>
 internal sealed class SnapshotTransfer(RaftState state)
 {
-    // A transfer cannot resume, so the more it has sent, the longer it waits for a stalled receiver.
-    private static readonly TimeSpan MaxTimeout = TimeSpan.FromMinutes(1);
-    private static readonly TimeSpan ExtraWaitPerChunk = TimeSpan.FromMilliseconds(1);
+    // An open snapshot keeps overwritten data on the disk. A transfer waits for as long as it has run, within these.
+    private static readonly TimeSpan MinSuspension = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan MaxSuspension = TimeSpan.FromHours(1);
 
     private IncomingSnapshot? _incoming;
 
@@ -22,6 +28,11 @@ internal sealed class SnapshotTransfer(RaftState state)
     /// <summary>When the latest chunk of an incomplete fetched snapshot arrived; null if there is none.</summary>
     public TimeSpan? LastFetchedChunkAt { get; private set; }
 
+    /// <summary>The snapshot of which this node can take further chunks; null if there is none.</summary>
+    public PartialSnapshot? Received => _incoming is { } incoming && incoming.LastPosition == state.Log.LastPosition
+        ? new PartialSnapshot(incoming.FirstChunk.SnapshotId, incoming.NextChunkNumber)
+        : null;
+
     /// <summary>Starts to send a snapshot at the current applied index.</summary>
     /// <param name="requesterPosition">For a log fetch, the requester's last entry; otherwise null.</param>
     /// <param name="matchIndex">For a log fetch, the match index of the two logs.</param>
@@ -33,66 +44,111 @@ internal sealed class SnapshotTransfer(RaftState state)
         }
 
         var index = state.Log.AppliedIndex;
-        peer.SnapshotIndex = index;
-        peer.SnapshotId = state.Random.NextInt64();
+        peer.Snapshot = new OutgoingSnapshot(index, state.Random.NextInt64(), state.Now);
+        peer.LastChunkNumber = 0;
+        peer.Link.ForgetInflight();
         state.Output.Emit(new RaftEvent.SnapshotSendStarted(peer.Id, index));
         var config = state.Log.ConfigAt(index) ?? state.Log.ConfigAt(state.CommitIndex);
-        SendChunk(peer, new InstallSnapshot(index, ChunkNumber: 0, state.Terms.Truncate(index).Starts, config)
+        SendChunk(peer, peer.Snapshot, new(index, ChunkNumber: 0, state.Terms.Truncate(index).Starts, config)
         {
-            SnapshotId = peer.SnapshotId,
             RequesterPosition = requesterPosition,
             MatchIndex = matchIndex,
         });
     }
 
+    /// <summary>Continues the transfer that a peer has received in part, or else abandons it.</summary>
+    /// <returns>Whether the transfer continues.</returns>
+    public bool TryResume(Peer peer, PartialSnapshot? received)
+    {
+        if (peer.Snapshot is not { } snapshot
+            || received?.Id != snapshot.Id
+            || received.ChunkCount < snapshot.ReceivedChunkCount
+            || received.ChunkCount > peer.LastChunkNumber + 1
+            || !IsWorthResuming(snapshot))
+        {
+            peer.Snapshot = null;
+            return false;
+        }
+
+        snapshot.IsSuspended = false;
+        snapshot.HasStalled = false;
+        snapshot.ReceivedChunkCount = received.ChunkCount;
+        snapshot.NextChunkNumber = received.ChunkCount;
+        peer.Link.ForgetInflight();
+        state.Output.Emit(new RaftEvent.SnapshotSendResumed(peer.Id, snapshot.Index, received.ChunkCount));
+        SendNextChunk(peer, snapshot);
+        return true;
+    }
+
     /// <summary>
-    /// Sends up to two more chunks for each response, so that the window grows as in TCP slow start until it reaches
-    /// <see cref="RaftLimits.MaxInflightBytes"/>.
+    /// Sends up to two more chunks for each response, so that their number grows as in TCP slow start until it fills
+    /// the peer's window.
     /// </summary>
     public void HandleSnapshotResponse(Peer peer, SnapshotResponse response)
     {
-        var lastSent = peer.LastChunkNumber;
-        if (peer.SnapshotIndex == 0 || response.Index != peer.SnapshotIndex || response.NextChunkNumber > lastSent + 1)
+        if (peer.Snapshot is not { IsSuspended: false } snapshot
+            || response.Index != snapshot.Index
+            || response.NextChunkNumber > snapshot.NextChunkNumber)
         {
             return;
         }
 
-        var limits = state.Options.Limits;
-        var maxWindow = limits.MaxInflightBytes / limits.MaxMessageBytes;
-        var lastToSend = Math.Min(lastSent + 2, response.NextChunkNumber + maxWindow - 1);
-        for (var number = lastSent + 1; number <= lastToSend; number++)
+        snapshot.ReceivedChunkCount = Math.Max(snapshot.ReceivedChunkCount, response.NextChunkNumber);
+        peer.Link.OnAcknowledged(response.NextChunkNumber - 1, state.Now);
+        var window = state.GetWindowBytes(peer) / state.Options.Limits.MaxMessageBytes;
+        var end = Math.Min(snapshot.NextChunkNumber + 2, response.NextChunkNumber + window);
+        while (snapshot.NextChunkNumber < end)
         {
-            SendChunk(peer, new InstallSnapshot(response.Index, number, Terms: null, Config: null)
-            {
-                SnapshotId = peer.SnapshotId,
-
-                // Any non-null position marks the chunk as part of a log fetch.
-                RequesterPosition = state.Leader is null ? state.Log.LastPosition : null,
-            });
+            SendNextChunk(peer, snapshot);
         }
     }
 
     /// <summary>
-    /// Aborts outgoing transfers in which a chunk or its response was lost, and all of them if the store is damaged. A
-    /// later attempt uses a new snapshot. A transfer has stalled if it sends nothing, whatever responses still arrive.
+    /// Suspends the outgoing transfers that have stalled, and abandons those that are of no more use. A transfer has
+    /// stalled if it sends nothing, whatever responses still arrive.
     /// </summary>
-    public void AbortStalledTransfers()
+    public void CheckTransfers()
     {
         foreach (var peer in state.Roster.All)
         {
-            var extension = (ExtraWaitPerChunk * peer.LastChunkNumber) + peer.BlockedSinceLastChunk;
-            var timeout = TimeSpans.Min(RaftState.ResponseTimeout + extension, MaxTimeout);
-            if (peer.SnapshotIndex > 0 && (state.IsDamaged || state.Now - peer.LastChunkSentAt > timeout))
+            if (peer.Snapshot is not { } snapshot)
             {
-                peer.SnapshotIndex = 0;
-                state.Leader?.FindFollower(peer.Id)?.LatestLoss = (state.Now, state.LastIndex);
+                continue;
+            }
+
+            if (state.IsDamaged || (snapshot.IsSuspended && !IsWorthResuming(snapshot)))
+            {
+                peer.Snapshot = null;
+            }
+            else if (!snapshot.IsSuspended && state.Now - snapshot.LastChunkSentAt > GetStallTimeout(peer, snapshot))
+            {
+                snapshot.IsSuspended = true;
+                snapshot.HasStalled = true;
+                if (peer.IsMember)
+                {
+                    state.Leader?.Tracker.SendProbe(peer);
+                }
             }
         }
     }
 
-    /// <summary>Notes a time in which this node or the receiver was blocked, which is no sign of a loss.</summary>
-    public void ExtendTimeout(Peer peer, TimeSpan duration) => peer.BlockedSinceLastChunk =
-        TimeSpans.Min(peer.BlockedSinceLastChunk + duration, state.Now - peer.LastChunkSentAt);
+    /// <inheritdoc cref="RaftNode.AbandonDispensableSnapshots"/>
+    public void AbandonDispensable()
+    {
+        foreach (var peer in state.Roster.All)
+        {
+            if (peer.Snapshot is { } snapshot
+                && (state.Now - snapshot.LastChunkSentAt > MinSuspension
+                    || (peer.Role == MemberRole.ReadReplica && snapshot.Index < state.FirstIndex - 1)))
+            {
+                peer.Snapshot = null;
+                if (peer.IsMember)
+                {
+                    state.Leader?.Tracker.SendProbe(peer);
+                }
+            }
+        }
+    }
 
     /// <summary>Stores a chunk if it is the next one expected. The last chunk installs the snapshot.</summary>
     /// <returns>Whether the snapshot was installed.</returns>
@@ -145,12 +201,38 @@ internal sealed class SnapshotTransfer(RaftState state)
         state.Output.Emit(new RaftEvent.SnapshotInstalled(peer.Id, firstChunk.Index));
     }
 
-    private void SendChunk(Peer peer, InstallSnapshot template)
+    // An earlier release cannot resume, so the more it has been sent, the longer it is waited for.
+    private static TimeSpan GetStallTimeout(Peer peer, OutgoingSnapshot snapshot) =>
+        peer.Format >= FormatVersions.ReadReplicas
+            ? RaftState.ResponseTimeout
+            : TimeSpans.Min(RaftState.ResponseTimeout + snapshot.RunningTime, MinSuspension);
+
+    // Without the entries that follow the snapshot, the peer would need another one right afterwards. And while
+    // another node leads, the peer gets a snapshot from that.
+    private bool IsWorthResuming(OutgoingSnapshot snapshot)
     {
-        peer.LastChunkNumber = template.ChunkNumber;
-        peer.LastChunkSentAt = state.Now;
-        peer.BlockedSinceLastChunk = TimeSpan.Zero;
-        state.Output.SendChunk(peer, template);
+        var maxSuspension = TimeSpans.Min(TimeSpans.Max(snapshot.RunningTime, MinSuspension), MaxSuspension);
+        return !state.IsDamaged
+            && (state.Leader is not null || !state.HasActiveLeader)
+            && snapshot.Index >= state.FirstIndex - 1
+            && state.Now - snapshot.LastChunkSentAt < maxSuspension;
+    }
+
+    private void SendNextChunk(Peer peer, OutgoingSnapshot snapshot) =>
+        SendChunk(peer, snapshot, new(snapshot.Index, snapshot.NextChunkNumber, Terms: null, Config: null)
+        {
+            // Any non-null position marks the chunk as part of a log fetch.
+            RequesterPosition = state.Leader is null ? state.Log.LastPosition : null,
+        });
+
+    private void SendChunk(Peer peer, OutgoingSnapshot snapshot, InstallSnapshot template)
+    {
+        snapshot.NextChunkNumber++;
+        snapshot.LastChunkSentAt = state.Now;
+        peer.LastChunkNumber = Math.Max(peer.LastChunkNumber, template.ChunkNumber);
+        long inflightCount = snapshot.NextChunkNumber - snapshot.ReceivedChunkCount;
+        peer.Link.OnSent(template.ChunkNumber, inflightCount * state.Options.Limits.MaxMessageBytes, state.Now);
+        state.Output.SendChunk(peer, template with { SnapshotId = snapshot.Id });
     }
 
     /// <summary>A snapshot that is partly received.</summary>

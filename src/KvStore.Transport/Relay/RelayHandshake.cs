@@ -1,4 +1,5 @@
 using System.Net;
+using KvStore.Client;
 using KvStore.Resp;
 
 namespace KvStore.Transport;
@@ -7,8 +8,11 @@ namespace KvStore.Transport;
 /// <param name="ClientId">The client's <c>CLIENT ID</c>, which the proxy assigns so that it outlasts failovers.</param>
 public sealed record RelayHandshake(long ClientId, IPEndPoint ClientAddress, RelayAttempt Attempt)
 {
-    private const int ArgumentCount = 8; // The first after the name is unused.
+    private const int ArgumentCount = 8;
     private const int ReaderArgumentCount = 11; // An earlier release refuses these, and so accepts no writes.
+
+    /// <summary>The proxy's <c>ZONE</c>; null for none. An earlier release neither sends nor reads it.</summary>
+    public string? Zone { get; init; }
 
     /// <summary>Null for a client of the primary endpoint.</summary>
     public RelayReader? Reader { get; init; }
@@ -47,6 +51,7 @@ public sealed record RelayHandshake(long ClientId, IPEndPoint ClientAddress, Rel
 
         return new(request.GetInteger(2), address!, attempt)
         {
+            Zone = request.GetString(1) is var zone && NodeAddress.IsValidId(zone) ? zone : null,
             Reader = reader,
             StartPosition = request.GetInteger(4),
             AnsweredPosition = request.GetInteger(5),
@@ -57,7 +62,7 @@ public sealed record RelayHandshake(long ClientId, IPEndPoint ClientAddress, Rel
     /// <summary>Writes the handshake as a RESP command.</summary>
     public void WriteTo(IBufferWriter<byte> output) => output.WriteCommand(
     [
-        RelayProtocol.Name, "", $"{ClientId}", $"{ClientAddress}", $"{StartPosition}", $"{AnsweredPosition}",
+        RelayProtocol.Name, Zone ?? "", $"{ClientId}", $"{ClientAddress}", $"{StartPosition}", $"{AnsweredPosition}",
         Attempt.Format(), $"{PublishedPosition}",
         .. Reader is var (primary, redirectId, isKnown)
             ? new Reply[] { $"{primary}", $"{redirectId}", isKnown ? "1" : "0" }

@@ -91,7 +91,7 @@ internal sealed class ClusterMonitor : BackgroundService
         var usedColors = members.Select(member => previous.Find(member.Id)?.DisplayIndex).ToHashSet();
         var freeColors = new Queue<int>(Enumerable.Range(0, members.Count).Where(color => !usedColors.Contains(color)));
         List<PolledNode> nodes = [];
-        foreach (var member in members)
+        foreach (var member in members.OrderBy(member => member.Zone, StringComparer.Ordinal))
         {
             if (_discovery.FindAddress(member) is not { } address)
             {

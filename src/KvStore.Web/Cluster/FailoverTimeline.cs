@@ -87,7 +87,7 @@ public sealed class FailoverTimeline
         return view.Leader is { } leader
             && (leader.Status!.PreferredLeader is null or "" || leader.Status.PreferredLeader == leader.Id)
             && !view.IsIsolated(leader)
-            && view.Nodes.All(node => node.IsLearner || node.Status is null || node.Status.Leader == leader.Id);
+            && view.Nodes.All(node => !node.Member.IsVoting || node.Status is null || node.Status.Leader == leader.Id);
     }
 
     private void DetectLeaderLoss(ClusterStatus view, PolledNode leader)
@@ -96,7 +96,7 @@ public sealed class FailoverTimeline
 
         // A node without peers has been removed, which the leader's latest poll may not show yet.
         var leaderless = view.Nodes
-            .Where(node => node.Id != leader.Id && !node.IsLearner)
+            .Where(node => node.Id != leader.Id && node.Member.IsVoting)
             .Where(node => node.Status is { Leader: null, Nodes: not [] })
             .Select(node => $"`{node.Id}`")
             .ToList();

@@ -5,7 +5,7 @@ using KvStore.Client;
 
 namespace KvStore.Cli.Commands;
 
-/// <summary><c>kvstore member add</c>: adds a learner, and optionally waits for its promotion.</summary>
+/// <summary><c>kvstore member add</c>: adds a learner or a read replica, and optionally waits for it.</summary>
 internal sealed class MemberAddCommand : MemberChangeCommand
 {
     private readonly Argument<string> _id = CreateIdArgument();
@@ -19,7 +19,12 @@ internal sealed class MemberAddCommand : MemberChangeCommand
 
     private readonly Option<bool> _wait = new("--wait")
     {
-        Description = "Wait until the node has caught up and is a voter. This has no time limit without --max-time.",
+        Description = "Wait until the node has caught up. This has no time limit without --max-time.",
+    };
+
+    private readonly Option<bool> _readReplica = new("--read-replica")
+    {
+        Description = "Add a member that serves reads, but never votes, leads or delays a write.",
     };
 
     public MemberAddCommand(CliContext context)
@@ -32,11 +37,13 @@ internal sealed class MemberAddCommand : MemberChangeCommand
             Examples:
               kvstore member add db4 http://db4:8000
               kvstore member add db4 http://db4:8000 --wait --max-time 600
+              kvstore member add far1 http://far1:8000 --read-replica
             """;
-        ExitCodes[ExitCode.Success] = "The node is a member; with --wait, a voter.";
+        ExitCodes[ExitCode.Success] = "The node is a member; with --wait, one that has caught up.";
         ExitCodes[ExitCode.Failure] = "The cluster refused the change, or it did not finish in time.";
         AddPositional(_id);
         AddPositional(_url);
+        Options.Add(_readReplica);
         Options.Add(_wait);
     }
 
@@ -44,11 +51,22 @@ internal sealed class MemberAddCommand : MemberChangeCommand
         ClusterClient client, Action liftDefaultLimit, CancellationToken cancellationToken)
     {
         var id = Parsed.GetRequiredValue(_id);
-        var members = await client.AddMemberAsync(new NodeAddress(id, Parsed.GetValue(_url)!), cancellationToken);
+        var node = new NodeAddress(id, Parsed.GetValue(_url)!);
+        var isReadReplica = Parsed.GetValue(_readReplica);
+        var members = await (isReadReplica
+            ? client.AddReadReplicaAsync(node, cancellationToken)
+            : client.AddMemberAsync(node, cancellationToken));
         if (Parsed.GetValue(_wait))
         {
             liftDefaultLimit();
-            members = await client.WaitForVoterAsync(id, cancellationToken);
+            members = await (isReadReplica
+                ? client.WaitForReadReplicaAsync(id, cancellationToken)
+                : client.WaitForVoterAsync(id, cancellationToken));
+        }
+
+        if (isReadReplica)
+        {
+            return (members, $"{id} is a read replica.");
         }
 
         var isVoter = members.Members.Any(member => member.Id == id && member.Role == MemberInfo.Voter);

@@ -23,11 +23,13 @@ internal sealed class MemberListCommand : ClusterCommand
     public static string Summarize(MembersInfo info)
     {
         var learners = info.Members.Count(member => member.Role == MemberInfo.Learner);
-        var size = Count(info.Members.Count - learners, "voter");
-        return $"The cluster has {size}{(learners > 0 ? $" and {Count(learners, "learner")}" : "")}. "
-            + $"Write quorum: {info.WriteQuorum}.";
+        var replicas = info.Members.Count(member => member.Role == MemberInfo.ReadReplica);
+        var voters = info.Members.Count - learners - replicas;
+        string[] sizes =
+            [.. Count(voters, "voter"), .. Count(learners, "learner"), .. Count(replicas, "read replica")];
+        return $"The cluster has {string.Join(" and ", sizes)}. Write quorum: {info.WriteQuorum}.";
 
-        static string Count(int count, string noun) => count == 1 ? $"1 {noun}" : $"{count} {noun}s";
+        static string[] Count(int count, string noun) => count == 0 ? [] : [$"{count} {noun}{(count == 1 ? "" : "s")}"];
     }
 
     protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)

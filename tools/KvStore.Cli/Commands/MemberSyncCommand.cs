@@ -9,10 +9,11 @@ namespace KvStore.Cli.Commands;
 internal sealed class MemberSyncCommand : MemberChangeCommand
 {
     private const string DefaultWriteQuorum = "default";
+    private const string NoReplicas = "none";
 
     private readonly Argument<string> _members = new("members")
     {
-        Description = "All members that the cluster is to have, in the form of NODES: id=url,id=url,...",
+        Description = "All voters that the cluster is to have, in the form of NODES: id=url,id=url,...",
     };
 
     private readonly Option<string?> _writeQuorum = new("--write-quorum")
@@ -20,6 +21,13 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
         Description = $"The write quorum that the cluster is to have: a number, or '{DefaultWriteQuorum}' for half of "
             + "the nodes at every size. Without this option, the setting is unchanged.",
         HelpName = "followers",
+    };
+
+    private readonly Option<string?> _readReplicas = new("--read-replicas")
+    {
+        Description = $"All read replicas that the cluster is to have, in the same form, or '{NoReplicas}'. Default: "
+            + "READ_REPLICAS. Without either, read replicas that are not listed as voters are left alone.",
+        HelpName = "members",
     };
 
     private readonly Option<bool> _skipCatchUp = new("--skip-catch-up")
@@ -32,8 +40,9 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
     {
         Epilog = """
             Adds the missing nodes, waits until all listed nodes are voters, removes every
-            member that is not listed, and sets the write quorum. The wait has no time limit
-            without --max-time. Repeating the command is safe.
+            voter that is not listed, and sets the write quorum. The wait has no time limit
+            without --max-time. A member of the wrong kind is promoted or demoted.
+            Repeating the command is safe.
 
             Examples:
               kvstore member sync db1=http://db1:8000,db2=http://db2:8000,db4=http://db4:8000
@@ -43,6 +52,7 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
         ExitCodes[ExitCode.Failure] = "The cluster refused a change, or it did not finish in time.";
         AddPositional(_members);
         Options.Add(_writeQuorum);
+        Options.Add(_readReplicas);
         Options.Add(_skipCatchUp);
         Validators.Add(Validate);
     }
@@ -51,6 +61,7 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
         ClusterClient client, Action liftDefaultLimit, CancellationToken cancellationToken)
     {
         var wanted = NodeAddress.ParseList(Parsed.GetRequiredValue(_members))!;
+        var replicas = GetReadReplicas(wanted);
         var quorumText = Parsed.GetValue(_writeQuorum);
         int? writeQuorum = quorumText switch
         {
@@ -58,15 +69,31 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
             DefaultWriteQuorum => wanted.Count / 2,
             _ => int.Parse(quorumText, CultureInfo.InvariantCulture),
         };
-        var goal = new MembershipGoal(wanted, member => wanted.All(node => node.Id != member.Id), writeQuorum)
+        var goal = new MembershipGoal(wanted, IsSurplus, writeQuorum)
         {
+            ReadReplicas = replicas ?? [],
             UsesDefaultWriteQuorum = quorumText == DefaultWriteQuorum,
             SkipsCatchUp = Parsed.GetValue(_skipCatchUp),
         };
         client.WaitsForStartup = true;
         var reconciler = new MembershipReconciler(client, Context.Error.WriteLine) { OnCatchingUp = liftDefaultLimit };
         return (await reconciler.ReconcileAsync(goal, cancellationToken), "The members match the list.");
+
+        bool IsSurplus(MemberInfo member) => (replicas is not null || !member.IsReadReplica)
+            && wanted.Concat(replicas ?? []).All(node => node.Id != member.Id);
     }
+
+    private IReadOnlyList<NodeAddress>? GetReadReplicas(IReadOnlyList<NodeAddress> voters) =>
+        (Parsed.GetValue(_readReplicas) ?? Context.GetVariable("READ_REPLICAS")) switch
+        {
+            null => null,
+            NoReplicas => [],
+            var list when NodeAddress.ParseList(list) is { } nodes
+                && !nodes.IntersectBy(voters.Select(voter => voter.Id), node => node.Id).Any() => nodes,
+            var list => throw new SettingsException(
+                [$"The read replicas must be '{NoReplicas}', or a list such as far1=http://far1:8000 that has none of "
+                    + $"the voters, not '{list}'."]),
+        };
 
     private void Validate(CommandResult result)
     {

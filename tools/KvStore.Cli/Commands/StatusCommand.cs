@@ -111,6 +111,7 @@ internal sealed class StatusCommand : ClusterCommand
         status.ClusterId,
         status.Leader?.Status?.Backup,
         Nodes = status.Nodes.Select(node => ToJson(status, node)),
+        Zones = status.Zones is [_, ..] zones ? zones : null,
         NonMembers = status.NonMembers.Select(node => ToJson(status, node)),
         Shard = shards?.Self,
         shards?.Shards,
@@ -132,6 +133,8 @@ internal sealed class StatusCommand : ClusterCommand
         node.Status?.Alarms,
         node.Status?.Disk,
         Membership = node.Member.Role,
+        node.Member.Zone,
+        status.GetProgress(node)?.Snapshot,
     };
 
     private static long? GetTerm(ClusterStatus status, PolledNode node) =>
@@ -144,7 +147,12 @@ internal sealed class StatusCommand : ClusterCommand
     private static void WriteText(TextWriter output, ClusterStatus status, string subject)
     {
         string[] header = ["NODE", "ADDRESS", "ROLE", "STATE", "TERM", "INDEX", "LAG", "DISK", "FREE", "PROBLEM"];
-        TextTable.Write(output, [header, .. status.Nodes.Select(node => FormatRow(status, node))]);
+        var hasZones = status.Zones.Count > 0;
+        var rows = status.Nodes
+            .OrderBy(node => node.Member.Zone, StringComparer.Ordinal)
+            .Select(node => (Zone: node.Member.Zone ?? NoValue, Cells: FormatRow(status, node)))
+            .Select(row => hasZones ? [row.Zone, .. row.Cells] : row.Cells);
+        TextTable.Write(output, [hasZones ? ["ZONE", .. header] : header, .. rows]);
         output.WriteLine();
         WriteAlarms(output, status);
         output.WriteLine(Summarize(status, subject));
@@ -153,6 +161,7 @@ internal sealed class StatusCommand : ClusterCommand
             output.WriteLine($"{leaderId} was elected because {change.Description}.");
         }
 
+        ZoneRisk.Describe(status.Zones, status.Members).ToList().ForEach(output.WriteLine);
         WriteQuorumWarning(output, status);
         if (status.LatestReport?.SimulatedLag is { } lag)
         {

@@ -62,7 +62,9 @@ internal sealed class TransferLeaderCommand : ClusterCommand
             ?? throw new CliException($"The cluster has no node named '{id}'. Its nodes are: {ids}.");
         if (target.Member.Role != MemberInfo.Voter)
         {
-            var state = target.IsLearner ? "a learner" : target.Member.Role;
+            var state = target.IsLearner ? "a learner"
+                : target.Member.IsReadReplica ? "a read replica"
+                : target.Member.Role;
             throw new CliException($"{id} is {state}, and only a voter can lead. Nothing was changed.");
         }
 

@@ -144,6 +144,9 @@ internal sealed class CliContext(Func<string, string?> environment, TextWriter o
         }
     }
 
+    /// <summary>Returns an environment variable, or null if it is unset or empty.</summary>
+    public string? GetVariable(string name) => Read(settings => settings.GetString(name));
+
     private T Read<T>(Func<SettingsReader, T> read)
     {
         var settings = new SettingsReader(environment);

@@ -96,6 +96,7 @@ internal static class ConfigCommands
     private static Dictionary<string, string> GetImmutableParameters(RedisConnection connection) =>
         new(ImmutableParameters)
         {
+            ["availability-zone"] = connection.Zone ?? "",
             ["cluster-enabled"] = connection.Server.Shards is null ? "no" : "yes",
             ["maxclients"] = $"{connection.Server.Admission.MaxClients}",
         };

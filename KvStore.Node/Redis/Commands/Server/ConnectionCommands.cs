@@ -73,13 +73,16 @@ internal static class ConnectionCommands
         connection.Replies.IsResp3 = protocol == 3;
         var isMaster = connection.RequiresLeader || (!connection.IsReader && connection.Server.Status.IsWritableLeader);
         return Reply.Map(
+        [
             "server", "redis",
             "version", Reply.RedisVersion,
             "proto", protocol,
             "id", connection.Id,
             "mode", connection.Server.Mode,
             "role", isMaster ? "master" : "replica",
-            "modules", Array.Empty<Reply>());
+            "modules", Array.Empty<Reply>(),
+            .. connection.Zone is { } zone ? new Reply[] { "availability_zone", zone } : [],
+        ]);
     }
 
     // Returns null on success. After an error, no option has taken effect.

@@ -1,0 +1,81 @@
+namespace KvStore.Client;
+
+/// <summary>Finds the survivors of a lost majority, and carries out a <see cref="RecoveryPlan"/> for them.</summary>
+/// <param name="cluster">Has the addresses to start at, and the cluster secret.</param>
+public sealed class RecoveryClient(ClusterClient cluster)
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
+
+    // A node reopens its store, and may have to replay a part of its log.
+    private static readonly TimeSpan MoveTimeout = TimeSpan.FromMinutes(5);
+
+    private readonly Dictionary<string, Uri> _addresses = [];
+
+    /// <summary>Asks the seeds, and every node that an answer names, what they have.</summary>
+    /// <remarks>Unlike a status, this has the nodes of every cluster, so that an earlier recovery shows.</remarks>
+    /// <exception cref="NodeException">No seed responded, or a node refused the request.</exception>
+    public async Task<SurvivorInfo[]> FindSurvivorsAsync(CancellationToken cancellationToken)
+    {
+        var tried = cluster.Seeds.ToHashSet();
+        var responses = await cluster.PollSeedsAsync(cancellationToken);
+        while (responses.Count > 0)
+        {
+            foreach (var response in responses)
+            {
+                _addresses.TryAdd(response.Info.Id, response.Address);
+            }
+
+            var untried = responses
+                .SelectMany(response => response.GetAddresses())
+                .Where(node => !_addresses.ContainsKey(node.Id) && tried.Add(node.Address))
+                .Select(node => node.Address)
+                .ToList();
+            responses = await NodeResponse.PollAsync(cluster.Nodes, untried, cancellationToken);
+        }
+
+        return await Task.WhenAll(
+            _addresses.Values.Select(address => cluster.Nodes.GetSurvivorAsync(address, cancellationToken)));
+    }
+
+    /// <summary>Moves the survivors to the new cluster, and returns once the source leads it.</summary>
+    /// <param name="plan">A plan for the result of <see cref="FindSurvivorsAsync"/>.</param>
+    /// <param name="cancellationToken">Stops waiting. A new plan then continues the recovery.</param>
+    /// <exception cref="NodeException">A node refused, or did not move in time.</exception>
+    public async Task RecoverAsync(RecoveryPlan plan, CancellationToken cancellationToken)
+    {
+        var sourceAddress = _addresses[plan.Source.Id];
+        await MoveAsync(sourceAddress, plan.Request, cancellationToken);
+        var source = await cluster.Nodes.GetSurvivorAsync(sourceAddress, cancellationToken);
+        foreach (var id in plan.Participants.Select(node => node.Id).Except([source.Id]))
+        {
+            // Half of an even number of voters elect no leader, but an old leader among them still commits.
+            if (!source.HasCommittedEntriesOf(await cluster.Nodes.GetSurvivorAsync(_addresses[id], cancellationToken)))
+            {
+                throw new NodeException(
+                    $"{source.Id} leads the new cluster, but {id} has meanwhile committed writes in the old one. Stop "
+                    + $"{id}, start it with an empty DATA_DIR, and repeat the command for any other survivors.");
+            }
+
+            await MoveAsync(_addresses[id], plan.Request, cancellationToken);
+        }
+    }
+
+    // The node's listeners close while it reopens its store.
+    private async Task MoveAsync(Uri address, RecoveryBody request, CancellationToken cancellationToken)
+    {
+        await cluster.Nodes.RecoverAsync(address, request, cancellationToken);
+        for (var waited = Stopwatch.StartNew(); waited.Elapsed < MoveTimeout;)
+        {
+            await Task.Delay(PollInterval, cancellationToken);
+            if (await NodeResponse.PollAsync(cluster.Nodes, [address], cancellationToken) is [var node]
+                && node.Info.ClusterId == request.NewClusterId
+                && (node.LeaderId is not null || node.Info.Id != request.Source))
+            {
+                return;
+            }
+        }
+
+        throw new NodeException(
+            $"The node at {address} has not moved to the new cluster. See its log, and repeat the command.");
+    }
+}

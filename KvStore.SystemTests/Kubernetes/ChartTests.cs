@@ -141,6 +141,36 @@ public sealed class ChartTests
             .Build();
     }
 
+    [Fact]
+    public async Task Read_replicas_run_elsewhere_and_change_no_other_pod()
+    {
+        var without = await RenderedChart.CreateAsync("");
+        var chart = await RenderedChart.CreateAsync("{readReplicas: {count: 2, nodeSelector: {region: far}}}");
+        var replicas = chart.Get<V1StatefulSet>("shop-kvstore-replica").Spec;
+        var proxy = chart.Get<V1Deployment>("shop-kvstore-primary").Spec.Template;
+        var hook = chart.Get<V1Job>("shop-kvstore-members-after").Spec.Template.Spec.Containers.Single();
+
+        var options = NodeOptions.Read(Configure(replicas.Template));
+
+        Assert.Equal((2, "far"), (replicas.Replicas, replicas.Template.Spec.NodeSelector["region"]));
+        Assert.True(options.JoinsAsReadReplica);
+        Assert.Contains(options.PeerUrl, ProxyOptions.Read(Configure(proxy)).Seeds.JoinUrls);
+        Assert.EndsWith(
+            $",{options.NodeId}={options.PeerUrl}".TrimEnd('/'),
+            hook.Env.Single(variable => variable.Name == "READ_REPLICAS").Value,
+            StringComparison.Ordinal);
+        Assert.Equal(
+            KubernetesJson.Serialize(without.Nodes),
+            KubernetesJson.Serialize(chart.Get<V1StatefulSet>("shop-kvstore")));
+        Assert.Equal(
+            KubernetesJson.Serialize(without.Get<V1Deployment>("shop-kvstore-primary").Spec.Template),
+            KubernetesJson.Serialize(proxy));
+
+        IConfiguration Configure(V1PodTemplateSpec pod) => new ConfigurationBuilder()
+            .AddInMemoryCollection(chart.GetEnvironment(pod.Spec.Containers.Single(), "shop-kvstore-replica-1"))
+            .Build();
+    }
+
     [Theory]
     [InlineData("{replicas: 1}", "default")]
     [InlineData("{replicas: 1, writeQuorum: 0}", "0")]

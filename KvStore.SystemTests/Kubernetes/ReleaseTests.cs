@@ -40,6 +40,33 @@ public sealed class ReleaseTests : IAsyncLifetime
         await AssertValueAsync(Release, "Orhei");
     }
 
+    // The steps are those of docs/how-to/survive-a-zone-or-region.md.
+    [Fact]
+    public async Task A_read_replica_outlives_all_voters_and_can_be_scaled_away()
+    {
+        const string Tool = "exec kvstore-replica-0 -- kvstore";
+        await Release.InstallAsync("primary.replicas=1,tls.enabled=true,replicas=2,readReplicas.count=1");
+        await WriteAsync(Release, "Soroca");
+        await Release.HelmAsync("test");
+
+        await Release.KubectlAsync("scale statefulset kvstore --replicas 0");
+        await Release.KubectlAsync("wait --for delete pod/kvstore-0 pod/kvstore-1 --timeout 2m");
+        var node = $"--node https://{Release.GetHost("replica-0")}:8080";
+        await Release.KubectlAsync($"{Tool} recover {node} --stopped kvstore-0,kvstore-1");
+        await Release.KubectlAsync("delete pvc data-kvstore-0 data-kvstore-1");
+        await Release.KubectlAsync($"{Tool} member add kvstore-0 https://{Release.GetHost("0")}:8080 {node}");
+        await Release.KubectlAsync("scale statefulset kvstore --replicas 1");
+        await Release.KubectlAsync("rollout status statefulset kvstore");
+        await Release.KubectlAsync("scale statefulset kvstore --replicas 2");
+        await Release.HelmAsync("upgrade", RenderedChart.Folder, "--wait", "--reuse-values");
+
+        await AssertValueAsync(Release, "Soroca");
+        Assert.Contains("read-replica", $"{await Release.GetMembersAsync()}", StringComparison.Ordinal);
+        await Release.HelmAsync(
+            "upgrade", RenderedChart.Folder, "--wait", "--reuse-values", "--set", "readReplicas.count=0");
+        await Release.AssertMembersAsync(2);
+    }
+
     [Fact]
     public async Task A_scale_down_that_would_lose_the_quorum_fails_and_deletes_no_pod()
     {

@@ -120,7 +120,7 @@ groups:
           runbook_url: docs/reference/alerts.md#kvstorelearnerstuck
 
       - alert: KvStoreMembershipChangeStuck
-        expr: sum by (kvstore_cluster) (role:kvstore_members:current{kvstore_role=~"joining|leaving"}) > 0
+        expr: sum by (kvstore_cluster) (role:kvstore_members:current{kvstore_role=~"joining|leaving|demoting"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -10,7 +10,8 @@ scrape_configs:
   - job_name: kvstore
     kubernetes_sd_configs:
       - role: pod
-        selectors: [{role: pod, label: "app.kubernetes.io/name=kvstore,app.kubernetes.io/component=node"}]
+        selectors:
+          - {role: pod, label: "app.kubernetes.io/name=kvstore,app.kubernetes.io/component in (node,read-replica)"}
     relabel_configs: &relabel
       - {source_labels: [__meta_kubernetes_pod_container_port_name], regex: http, action: keep}
       - source_labels: [__meta_kubernetes_namespace, __meta_kubernetes_pod_label_app_kubernetes_io_instance]

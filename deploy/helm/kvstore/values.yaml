@@ -2,6 +2,14 @@
 # `kubectl scale`. Three nodes survive the loss of one, and five the loss of two.
 replicas: 3
 
+# Further members that serve the reader endpoint, but never vote, lead or delay a write. With `replicas`, there can be
+# nine. They can run elsewhere than the voters, such as in another region that the Kubernetes cluster spans.
+readReplicas:
+  count: 0
+  # These replace the values of the same names below, unless they are empty.
+  nodeSelector: {}
+  tolerations: []
+
 # The number of shards, from 1 to 16. Each has `replicas` nodes and proxies of its own, and clients need the Redis Cluster
 # protocol for more than one. `helm upgrade` moves the slots when it changes, but cannot change it from or to 1.
 shards: 1

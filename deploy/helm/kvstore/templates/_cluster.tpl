@@ -14,6 +14,37 @@
 {{- join "," $nodes -}}
 {{- end }}
 
+{{/* The value is missing if --reuse-values takes those of an earlier chart. */}}
+{{- define "kvstore.readReplicaCount" -}}
+{{- $count := (.Values.readReplicas).count | default 0 | int -}}
+{{- if gt (add $count .Values.replicas) (include "kvstore.maxReplicas" . | int) -}}
+  {{- fail (printf "replicas=%d and readReplicas.count=%d make more than nine members. Lower one of them." (int .Values.replicas) $count) -}}
+{{- end -}}
+{{- $count -}}
+{{- end }}
+
+{{/* The read replicas, in the form of NODES. */}}
+{{- define "kvstore.readReplicas" -}}
+{{- $nodes := list -}}
+{{- range until (include "kvstore.readReplicaCount" . | int) -}}
+  {{- $id := printf "%s-replica-%d" (include "kvstore.fullname" $) . -}}
+  {{- $nodes = append $nodes (printf "%s=%s://%s.%s.svc:8080" $id (include "kvstore.scheme" $) $id $.Release.Namespace) -}}
+{{- end -}}
+{{- join "," $nodes -}}
+{{- end }}
+
+{{/* The names of the pods that a shard has or may get later, as a JSON array. Each has a Service. */}}
+{{- define "kvstore.podNames" -}}
+{{- $fullname := include "kvstore.fullname" . -}}
+{{- $max := include "kvstore.maxReplicas" . | int -}}
+{{- $names := list -}}
+{{- range until $max }}{{ $names = append $names (printf "%s-%d" $fullname .) }}{{ end -}}
+{{- range until (eq (include "kvstore.readReplicaCount" .) "0" | ternary 0 (sub $max 1) | int) -}}
+  {{- $names = append $names (printf "%s-replica-%d" $fullname .) -}}
+{{- end -}}
+{{- toJson $names -}}
+{{- end }}
+
 {{- define "kvstore.writeQuorum" -}}
 {{- $followers := sub .Values.replicas 1 -}}
 {{- if kindIs "invalid" .Values.writeQuorum -}}
@@ -54,8 +85,8 @@
   {{- $host := printf "%s.%s" . $.Release.Namespace -}}
   {{- printf "%s %s %s.svc %s.svc.%s " . $host $host $host $.Values.tls.clusterDomain -}}
 {{- end -}}
-{{- range until (include "kvstore.maxReplicas" . | int) -}}
-  {{- printf "%s-%d.%s.svc " $fullname . $.Release.Namespace -}}
+{{- range include "kvstore.podNames" . | fromJsonArray -}}
+  {{- printf "%s.%s.svc " . $.Release.Namespace -}}
 {{- end -}}
 {{- end }}
 

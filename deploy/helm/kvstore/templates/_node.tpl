@@ -10,6 +10,7 @@ env:
   - name: NODE_ID
     valueFrom: {fieldRef: {fieldPath: metadata.name}}
   {{- include "kvstore.env" . | nindent 2 }}
+  {{- include "kvstore.zoneEnv" . | nindent 2 }}
   - name: WRITE_QUORUM
     valueFrom: {configMapKeyRef: {name: {{ include "kvstore.fullname" . }}, key: write-quorum}}
   {{- if .Values.auth.requirePassword }}

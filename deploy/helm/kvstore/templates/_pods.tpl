@@ -25,8 +25,9 @@ priorityClassName: {{ quote . }}
 {{- end }}
 
 {{- define "kvstore.placement" -}}
-nodeSelector: {{- merge (dict) .Values.nodeSelector (dict "kubernetes.io/os" "linux") | toYaml | nindent 2 }}
-{{- with .Values.tolerations }}
+{{- $own := empty .IsReadReplica | ternary dict .Values.readReplicas -}}
+nodeSelector: {{- merge (dict) ($own.nodeSelector | default .Values.nodeSelector) (dict "kubernetes.io/os" "linux") | toYaml | nindent 2 }}
+{{- with $own.tolerations | default .Values.tolerations }}
 tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
@@ -69,8 +70,13 @@ securityContext: {{- toYaml $.Values.securityContext | nindent 2 }}
 
 {{/* The variables with which every program reaches the nodes. */}}
 {{- define "kvstore.env" -}}
+{{- if .IsReadReplica -}}
+- {name: JOIN, value: "{{ include "kvstore.scheme" . }}://{{ include "kvstore.fullname" . }}-read.{{ .Release.Namespace }}.svc:8080"}
+- {name: READ_REPLICA, value: "true"}
+{{- else -}}
 - name: NODES
   valueFrom: {configMapKeyRef: {name: {{ include "kvstore.fullname" . }}, key: nodes}}
+{{- end }}
 - name: CLUSTER_SECRET
   valueFrom: {secretKeyRef: {name: {{ include "kvstore.secretName" . }}, key: cluster-secret}}
 - {name: ALLOWED_HOSTS, value: {{ include "kvstore.allowedHosts" . | quote }}}
@@ -79,6 +85,12 @@ securityContext: {{- toYaml $.Values.securityContext | nindent 2 }}
 - {name: TLS_KEY_FILE, value: /certificates/tls.key}
 - {name: TLS_CA_CERT_FILE, value: /certificates/ca.crt}
 {{- end }}
+{{- end }}
+
+{{/* The value is empty unless Kubernetes copies the machine's zone to its pods, or podLabels has one. */}}
+{{- define "kvstore.zoneEnv" -}}
+- name: ZONE
+  valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
 {{- end }}
 
 {{/* Takes (list $ serviceName). */}}

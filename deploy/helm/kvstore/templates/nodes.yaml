@@ -1,34 +1,35 @@
-{{- define "kvstore.nodeResources" }}
----
-{{- $fullname := include "kvstore.fullname" . }}
+{{/* The voters of one shard or, with .IsReadReplica, its read replicas. */}}
+{{- define "kvstore.statefulSet" }}
+{{- $name := printf "%s%s" (include "kvstore.fullname" .) (.IsReadReplica | ternary "-replica" "") }}
+{{- $component := .IsReadReplica | ternary "read-replica" "node" }}
 {{- $scheme := include "kvstore.scheme" . }}
-{{- if and .Values.backup.url (not (hasPrefix "s3://" .Values.backup.url)) (not .Values.backup.existingClaim) (not .Values.extraVolumes) }}
-{{- fail "backup.url is a directory, which all nodes must share. Set backup.existingClaim to a ReadWriteMany claim, or use s3://bucket/prefix." }}
+{{- if gt (len $name) 52 }}
+{{- fail (printf "With read replicas, the name %s is longer than 52 characters. Install a release with a shorter name." $name) }}
 {{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $fullname }}
+  name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels: {{- include "kvstore.labels" (list . "node") | nindent 4 }}
+  labels: {{- include "kvstore.labels" (list . $component) | nindent 4 }}
 spec:
-  serviceName: {{ $fullname }}
-  replicas: {{ int .Values.replicas }}
+  serviceName: {{ $name }}
+  replicas: {{ .IsReadReplica | ternary (include "kvstore.readReplicaCount" .) (int .Values.replicas) }}
   # A pod is ready only once it has joined a cluster, so the pods cannot start one after another.
   podManagementPolicy: Parallel
   persistentVolumeClaimRetentionPolicy:
     whenScaled: {{ .Values.storage.whenScaled }}
     whenDeleted: {{ .Values.storage.whenDeleted }}
   selector:
-    matchLabels: {{- include "kvstore.selector" (list . "node") | nindent 6 }}
+    matchLabels: {{- include "kvstore.selector" (list . $component) | nindent 6 }}
   template:
-    metadata: {{- include "kvstore.podMetadata" (list . "node") | nindent 6 }}
+    metadata: {{- include "kvstore.podMetadata" (list . $component) | nindent 6 }}
     spec:
       {{- include "kvstore.podSpec" . | nindent 6 }}
       {{- include "kvstore.placement" . | nindent 6 }}
-      {{- include "kvstore.spread" (list . "node") | nindent 6 }}
+      {{- include "kvstore.spread" (list . $component) | nindent 6 }}
       serviceAccountName: {{ .Values.serviceAccount.name | default (include "kvstore.baseName" .) }}
-      {{- if .Values.restore.enabled }}
+      {{- if and .Values.restore.enabled (not .IsReadReplica) }}
       initContainers:
         - name: restore
           {{- include "kvstore.nodeContainer" . | nindent 10 }}
@@ -85,6 +86,19 @@ spec:
         {{- end }}
         resources:
           requests: {storage: {{ quote .Values.storage.size }}}
+{{- end }}
+
+{{- define "kvstore.nodeResources" }}
+---
+{{- $fullname := include "kvstore.fullname" . }}
+{{- if and .Values.backup.url (not (hasPrefix "s3://" .Values.backup.url)) (not .Values.backup.existingClaim) (not .Values.extraVolumes) }}
+{{- fail "backup.url is a directory, which all nodes must share. Set backup.existingClaim to a ReadWriteMany claim, or use s3://bucket/prefix." }}
+{{- end }}
+{{- include "kvstore.statefulSet" (set (omit . "IsReadReplica") "IsReadReplica" false) }}
+{{- if ne (include "kvstore.readReplicaCount" .) "0" }}
+---
+{{- include "kvstore.statefulSet" (set (omit . "IsReadReplica") "IsReadReplica" true) }}
+{{- end }}
 {{- if and .Values.podDisruptionBudget.enabled (gt (int .Values.replicas) 1) }}
 ---
 apiVersion: policy/v1

@@ -43,6 +43,10 @@ spec:
             - {name: reader, containerPort: 6391}
           env:
             {{- include "kvstore.env" . | nindent 12 }}
+            {{- include "kvstore.zoneEnv" . | nindent 12 }}
+            # After a recovery, a read replica may be the only member.
+            - name: JOIN
+              valueFrom: {configMapKeyRef: {name: {{ include "kvstore.fullname" . }}, key: read-replica-urls, optional: true}}
             {{- with .Shard }}
             - {name: SHARD, value: {{ . }}}
             {{- end }}

@@ -95,6 +95,18 @@ public sealed partial class BenchCommandTests : IDisposable
     }
 
     [Fact]
+    public async Task A_lost_zone_loses_nothing_and_a_lost_region_only_the_last_writes()
+    {
+        var (console, writer) = RecordedConsole.Create();
+        var settings = new BenchSettings { Distance = true, Rows = "drill", Keys = 10_000, Rounds = 1, Seconds = 1 };
+
+        await new BenchCommand(console).RunAsync(settings, CancellationToken.None);
+
+        Assert.Equal(2, writer.ToString().AsSpan().Count("The leader's zone is lost, and 0 of"));
+        Assert.Equal(2, writer.ToString().AsSpan().Count("The proxy answered"));
+    }
+
+    [Fact]
     public async Task Slow_shared_storage_causes_no_election_and_no_error()
     {
         var (console, writer) = RecordedConsole.Create();

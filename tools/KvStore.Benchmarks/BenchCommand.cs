@@ -57,6 +57,12 @@ internal sealed class BenchCommand(IAnsiConsole console)
             return 0;
         }
 
+        if (settings.Distance)
+        {
+            await new DistanceBenchmark(console, settings).RunAsync(cancellationToken);
+            return 0;
+        }
+
         if (settings.Shards)
         {
             await new ShardBenchmark(console, settings).RunAsync(cancellationToken);

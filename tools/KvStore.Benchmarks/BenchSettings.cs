@@ -39,6 +39,8 @@ internal sealed record BenchSettings : IToolSettings
 
     public bool Failover { get; init; }
 
+    public bool Distance { get; init; }
+
     public int CpuPercent { get => _cpuPercent ?? 5; init => _cpuPercent = value; }
 
     public bool Alone { get; init; }
@@ -66,7 +68,7 @@ internal sealed record BenchSettings : IToolSettings
     {
         get => _keys ?? (LargeData ? 6_000_000
             : Move || SlowDisk ? 2_000_000
-            : NewMember ? 1_000_000 : Workloads || Eviction ? 200_000 : 10_000);
+            : NewMember || Distance ? 1_000_000 : Workloads || Eviction ? 200_000 : 10_000);
         init => _keys = value;
     }
 
@@ -155,6 +157,12 @@ internal sealed record BenchSettings : IToolSettings
             + "and any --baseline. Needs Linux. Defaults: 2 followers, a fault after 3 seconds, and 20 rounds of each "
             + $"of the --rows {string.Join(',', FailoverBenchmark.Rows)}.",
             (settings, value) => settings with { Failover = value })
+        .Add<bool>(
+            "--distance",
+            "Measure writes and new members over links with a round trip of 100 ms, alongside any --baseline, and "
+            + "recover from the loss of a region. Needs Linux. Defaults: 1000000 keys of 1000 bytes, and the --rows "
+            + $"{string.Join(',', DistanceBenchmark.Rows)}.",
+            (settings, value) => settings with { Distance = value })
         .Add<int>(
             "--cpu-percent PERCENT",
             "With --shards or --readers: the limit of each server process, as a percentage of one core. Default: 5.",
@@ -200,7 +208,7 @@ internal sealed record BenchSettings : IToolSettings
             "--rows NAMES",
             "With --workloads: the workloads to run, such as get,zrank,ycsb-a. With --large-data: the data sets, such "
             + "as strings,hashes. With --eviction: hit-rates,writes. With --shards: set,hset,bullmq. With "
-            + "--readers: the measurements. With --slow-disk or --failover: the faults. Default: all.",
+            + "--readers or --distance: the measurements. With --slow-disk or --failover: the faults. Default: all.",
             (settings, value) => settings with { Rows = value })
         .Add<string>(
             "--systems NAMES",
@@ -209,8 +217,8 @@ internal sealed record BenchSettings : IToolSettings
             (settings, value) => settings with { Systems = value })
         .Add<string>(
             "--baseline DIRECTORY",
-            "With --workloads, --large-data, --slow-disk or --failover: also compare with the build of KvStore.Node "
-            + "in this directory.",
+            "With --workloads, --large-data, --slow-disk, --failover or --distance: also compare with the build of "
+            + "KvStore.Node in this directory.",
             (settings, value) => settings with { Baseline = value })
         .Add<string>(
             "--node-modules DIRECTORY",
@@ -271,6 +279,7 @@ internal sealed record BenchSettings : IToolSettings
             && !Directory.Exists(Path.Combine(path, "bullmq")) =>
             "--node-modules must be a directory that contains bullmq. Create it with: npm install bullmq ioredis",
         { Workloads: false } when Direct || WaitAof => "--direct and --waitaof need --workloads.",
+        { Distance: true } => FindDistanceError(),
         { Readers: true } => FindReadersError(),
         { Failover: true } => FindFailoverError(),
         { SlowDisk: true } => FindSlowDiskError(),
@@ -294,6 +303,18 @@ internal sealed record BenchSettings : IToolSettings
         names?.Split(',').Except(knownNames).FirstOrDefault() is { } name
             ? $"{option} contains '{name}', which is not one of {string.Join(',', knownNames)}."
             : null;
+
+    private string? FindDistanceError() => this switch
+    {
+        _ when Workloads || LargeData || Eviction || NewMember || Shards || Move || Reads || CatchUp || SlowDisk
+            || Failover || Readers || _connections is not null || (Plot ?? Systems ?? NodeModules) is not null
+            || (CacheSizeMb ?? _cpuPercent ?? _followers ?? _valueBytes) is not null =>
+            "--distance takes only --rows, --rounds, --seconds, --keys and --baseline.",
+        _ when (long)Keys * DistantCluster.ValueBytes > MaxDataSetBytes =>
+            $"--keys must be at most {MaxDataSetBytes / DistantCluster.ValueBytes} with --distance.",
+        _ when !OperatingSystem.IsLinux() => "--distance needs Linux, for its signals.",
+        _ => FindUnknownName("--rows", Rows, DistanceBenchmark.Rows),
+    };
 
     private string? FindFailoverError() => this switch
     {

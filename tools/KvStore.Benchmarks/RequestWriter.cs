@@ -8,6 +8,7 @@ internal sealed class RequestWriter(Random random)
 {
     private const int MaxIntegerBytes = 11;
     private const int KeyDigits = 10;
+    private const int MaxTextBytes = 1 << 20;
 
     private readonly ArrayBufferWriter<byte> _buffer = new();
 
@@ -75,7 +76,12 @@ internal sealed class RequestWriter(Random random)
     /// <summary>Adds an argument of random text.</summary>
     public RequestWriter RandomValue(int bytes)
     {
-        RandomText.Next(random, bytes).CopyTo(AddArgument(bytes));
+        var value = AddArgument(bytes);
+        for (var offset = 0; offset < bytes; offset += MaxTextBytes)
+        {
+            RandomText.Next(random, Math.Min(bytes - offset, MaxTextBytes)).CopyTo(value[offset..]);
+        }
+
         return this;
     }
 

@@ -41,8 +41,14 @@ public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string nam
     /// <summary>The leader's endpoint for Redis clients. A proxy finds those of the followers by itself.</summary>
     public override IPEndPoint RedisEndPoint { get; } = AllocateEndPoints(1)[0];
 
+    /// <summary>
+    /// Returns the address at which a node is dialed, and is told whether either end is a spare node. By default, that
+    /// is the node's own address.
+    /// </summary>
+    public Func<IPEndPoint, bool, IPEndPoint> GetPeerEndPoint { get; init; } = static (node, _) => node;
+
     /// <summary>The value of <c>NODES</c>.</summary>
-    public string NodesSetting => string.Join(',', Nodes.Select((node, i) => $"{GetNodeId(i)}=http://{node}"));
+    public string NodesSetting => ListNodes(isForSpare: false);
 
     private Uri LeaderUrl => GetUrl(Nodes[0]);
 
@@ -54,7 +60,11 @@ public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string nam
         Client.GetReplicationAsync(GetUrl(node), isLoadBalancer: false, cancellationToken);
 
     public Task AddAsync(IPEndPoint node, CancellationToken cancellationToken) =>
-        Client.AddMemberAsync(LeaderUrl, new MemberBody(GetSpareId(node), $"http://{node}"), cancellationToken);
+        Client.AddMemberAsync(LeaderUrl, Describe(node), cancellationToken);
+
+    /// <summary>Adds a spare node as a read replica.</summary>
+    public Task AddReadReplicaAsync(IPEndPoint node, CancellationToken cancellationToken) =>
+        Client.AddReadReplicaAsync(LeaderUrl, Describe(node), cancellationToken);
 
     public async Task<bool> HasJoinedAsync(IPEndPoint node, CancellationToken cancellationToken)
     {
@@ -93,7 +103,7 @@ public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string nam
         List<(string Name, string Value)> environment =
         [
             ("NODE_ID", GetNodeId(index)),
-            ("NODES", NodesSetting),
+            ("NODES", ListNodes(isForSpare: index >= InitialNodeCount)),
             ("ASPNETCORE_URLS", $"http://{Nodes[index]}"),
             ("DATA_DIR", Path.Combine(directory, "data")),
             ("REDIS_PORT", $"{(index == 0 ? RedisEndPoint : AllocateEndPoints(1)[0]).Port}"),
@@ -132,6 +142,11 @@ public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string nam
         var digest = await Client.GetDigestAsync(GetUrl(node), cancellationToken);
         return $"index {digest.Index}, {digest.Count} keys, digest {digest.Digest}";
     }
+
+    private MemberBody Describe(IPEndPoint spare) => new(GetSpareId(spare), $"http://{GetPeerEndPoint(spare, true)}");
+
+    private string ListNodes(bool isForSpare) => string.Join(',', Nodes.Select(
+        (node, i) => $"{GetNodeId(i)}=http://{GetPeerEndPoint(node, isForSpare || i >= InitialNodeCount)}"));
 
     private string GetNodeId(int index) =>
         index == 0 ? "leader" : index < InitialNodeCount ? $"follower{index}" : GetSpareId(Nodes[index]);

@@ -396,7 +396,7 @@ public enum InjectedBug
     RebuiltNodeStaysUnhealthy,
 
     /// <summary>A snapshot transfer that has lost a chunk resumes only after two minutes.</summary>
-    [Mutation("snapshot.LastChunkSentAt > [[(BUG ? 30 : 1) * ]]RaftState.ResponseTimeout")]
+    [Mutation("snapshot.LastChunkSentAt > [[(BUG ? 30 : 1) * ]]GetStallTimeout(peer, snapshot)")]
     StalledSnapshotResumesLate,
 
     /// <summary>A database with a policy of its own evicts from database 0 too.</summary>

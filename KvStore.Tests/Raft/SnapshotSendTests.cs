@@ -34,6 +34,17 @@ public sealed class SnapshotSendTests
         Assert.Equal(isResumed ? chunkCount + 1 : null, peer.Snapshot?.NextChunkNumber);
     }
 
+    /// <summary>Seed 975017: resuming saved two chunks, and the quorum then waited 8 s for the later entries.</summary>
+    [Theory]
+    [InlineData(240, true)]
+    [InlineData(260, false)] // The chunks have 250 MiB.
+    public void A_transfer_starts_over_if_the_log_has_grown_by_more_than_was_sent(int logMebibytes, bool isResumed)
+    {
+        var (transfer, peer) = CreateSender(runSeconds: 10, outageSeconds: 1, logMebibytes << 20);
+
+        Assert.Equal(isResumed, transfer.TryResume(peer, new PartialSnapshot(Id: 7, ReceivedCount)));
+    }
+
     /// <summary>Seed 89004494: late duplicates kept alive a transfer that had lost a chunk.</summary>
     [Theory]
     [InlineData(0, true)]
@@ -71,10 +82,11 @@ public sealed class SnapshotSendTests
         Assert.Equal(isKept, peer.Snapshot is not null);
     }
 
-    private static (SnapshotTransfer Transfer, Peer Peer) CreateSender(int runSeconds, int outageSeconds)
+    private static (SnapshotTransfer Transfer, Peer Peer) CreateSender(
+        int runSeconds, int outageSeconds, int laterLogBytes = 1)
     {
         var options = new RaftOptions { NodeId = "a", Nodes = ["a", "b"] };
-        var bounds = new LogBounds(FirstIndex: 1, LastIndex: 0, AppliedIndex: 0, TimeMs: 0, []);
+        var bounds = new LogBounds(FirstIndex: 1, LastIndex: 2, AppliedIndex: 2, TimeMs: 0, [(1, 1), (2, laterLogBytes)]);
         var state = new RaftState(options, "store", new HardState(), bounds, new Random(1));
         state.Roster.Update();
         state.Now = TimeSpan.FromSeconds(runSeconds + outageSeconds);

@@ -208,13 +208,17 @@ internal sealed class SnapshotTransfer(RaftState state)
             : TimeSpans.Min(RaftState.ResponseTimeout + snapshot.RunningTime, MinSuspension);
 
     // Without the entries that follow the snapshot, the peer would need another one right afterwards. And while
-    // another node leads, the peer gets a snapshot from that.
+    // another node leads, the peer gets a snapshot from that. Resuming saves the chunks that were sent, but a new
+    // snapshot saves the entries that have been applied since, so the larger of the two decides.
     private bool IsWorthResuming(OutgoingSnapshot snapshot)
     {
         var maxSuspension = TimeSpans.Min(TimeSpans.Max(snapshot.RunningTime, MinSuspension), MaxSuspension);
+        var limits = state.Options.Limits;
+        var savedBytes = Math.Max((long)snapshot.NextChunkNumber * limits.MaxMessageBytes, limits.MinWindowBytes);
         return !state.IsDamaged
             && (state.Leader is not null || !state.HasActiveLeader)
             && snapshot.Index >= state.FirstIndex - 1
+            && state.Log.BytesBetween(snapshot.Index, state.Log.AppliedIndex) <= savedBytes
             && state.Now - snapshot.LastChunkSentAt < maxSuspension;
     }
 

@@ -75,10 +75,7 @@ internal sealed class Applier(
     private TimeSpan ApplyIfDue(long targetIndex)
     {
         var backlog = targetIndex - state.AppliedIndex;
-
-        // Applying bulk writes takes fsyncs, during which the target of a leadership transfer could not catch up.
-        var isLeavingSlowDisk = raft.Status.IsTransferringLeadership && disk.IsSlow;
-        if (backlog <= 0 || _isApplyingOnWorker || isLeavingSlowDisk)
+        if (backlog <= 0 || _isApplyingOnWorker || (disk.IsSlow && AreWritesWaitingForFollowers()))
         {
             return TimeSpan.MaxValue;
         }
@@ -135,6 +132,13 @@ internal sealed class Applier(
         var hasMore = state.AppliedIndex < state.GetApplyTarget(raft.Status.ApplicableIndex);
         return hasMore ? TimeSpan.Zero : TimeSpan.MaxValue;
     }
+
+    // Applying bulk writes takes fsyncs. On a slow disk they would lengthen every round trip in which a leader probes
+    // its quorum, or in which its successor catches up.
+    private bool AreWritesWaitingForFollowers() => raft.Status is { Role: Role.Leader } leader
+        && (leader.IsTransferringLeadership
+            || leader.Followers.Count(follower => follower is { IsProbed: true, IsVoter: true })
+                < leader.Quorums.Commit);
 
     private void EndApply()
     {

@@ -352,6 +352,35 @@ public sealed class GrayFailureTests
         Assert.Equal(0, cluster.World.Counts.Get(nameof(RaftEvent.LeadershipTransferFailed)));
     }
 
+    /// <summary>Seed 975553: the fsyncs of applying made each round trip of the probes take 6 s.</summary>
+    [Fact]
+    public void A_leader_with_a_slow_disk_applies_nothing_while_it_has_to_probe_its_quorum()
+    {
+        var cluster = new Scenario();
+        var leader = cluster.World.GetMachine("leader");
+        var state = leader.Store!.State;
+        cluster.World.Machines.ForEach(machine => machine.SyncTime = TimeSpan.FromSeconds(0.2));
+        for (var i = 1UL; !leader.Replica!.Policies.Disk.IsSlow || !HasBacklog(); i++)
+        {
+            cluster.Submit("leader", new SimulatedCommand(
+                3 * i, [("a", KeyOperation.Put), ("b", KeyOperation.Put), ("c", KeyOperation.Put)]));
+            cluster.Wait(0.1);
+        }
+
+        cluster.Crash([.. cluster.World.Machines.Select(machine => machine.Name).Where(name => name != "leader")]);
+        cluster.WaitUntil(() => !leader.Replica.Raft.Followers.Any(follower => follower.IsProbed));
+        var index = state.ApplyingIndex;
+        Assert.True(HasBacklog());
+
+        cluster.Wait(5);
+        Assert.Equal(index, state.ApplyingIndex);
+
+        cluster.World.Machines.ForEach(machine => machine.Start());
+        cluster.WaitUntil(() => state.AppliedIndex > index);
+
+        bool HasBacklog() => state.ApplyingIndex < leader.Replica!.Raft.ApplicableIndex;
+    }
+
     [Fact]
     public void The_fsyncs_of_applying_bulk_writes_also_reveal_a_slow_disk()
     {

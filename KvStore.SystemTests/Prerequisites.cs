@@ -12,6 +12,9 @@ internal static class Prerequisites
     /// <summary>The path of <c>valkey-server</c>.</summary>
     public static string ValkeyServer => FindProgram("valkey-server");
 
+    /// <summary>The path of the oldest server that loads an export: Redis 7.0.</summary>
+    public static string OldRedisServer => GetVariable("KVSTORE_OLD_REDIS", "the path of Redis 7.0's redis-server");
+
     /// <summary>The path of Chromium.</summary>
     public static string Chromium => GetVariable("KVSTORE_CHROMIUM", "the path of Chromium");
 

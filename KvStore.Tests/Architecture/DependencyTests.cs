@@ -53,7 +53,7 @@ public sealed partial class DependencyTests
         ["src/KvStore.Transport"] = "Listeners Tunnels Relay Http Sockets Memory",
         ["src/KvStore.Proxy"] = ". Http Redis Leaders Telemetry Configuration",
         ["src/KvStore.Hosting"] = ". Publishing Compose Operations Resources",
-        ["tools/KvStore.Cli"] = ". Commands Restore Import Infrastructure",
+        ["tools/KvStore.Cli"] = ". Commands Export Restore Import Infrastructure",
         ["tools/KvStore.Analysis"] = ". Quorum Common",
         ["tools/KvStore.Benchmarks"] = ". Failover Stores",
     };

@@ -27,6 +27,29 @@ public sealed class PayloadTests
     }
 
     [Theory]
+    [InlineData("PING", 10)]
+    [InlineData("XDEL s 1", 10)]
+    [InlineData("XNACK s g FAIL IDS 1 2", 14)]
+    public void A_restored_stream_has_the_same_counters_and_pending_entries(string write, int version)
+    {
+        using var harness = new CommandHarness();
+        string[] writes =
+        [
+            "XADD s 1 f v", "XADD s 2 f v", "XADD s 3 f v", "XADD s 4 f v", "XGROUP CREATE s g 0",
+            "XREADGROUP GROUP g c COUNT 2 STREAMS s >", write,
+        ];
+        Array.ForEach(writes, command => harness.Run(command.Split(' ')));
+        var payload = harness.Execute("DUMP", "s").Text.ToArray();
+
+        Assert.Equal("+OK", Restore(harness, "copy", payload));
+
+        Assert.Equal(version, payload[^10]);
+        Assert.EndsWith("entries-read :2 $3 lag :2", harness.Run("XINFO", "GROUPS", "copy"), StringComparison.Ordinal);
+        Assert.Equal(harness.Run("XINFO", "STREAM", "s"), harness.Run("XINFO", "STREAM", "copy"));
+        Assert.Equal(harness.Run("XPENDING", "s", "g"), harness.Run("XPENDING", "copy", "g"));
+    }
+
+    [Theory]
     [InlineData("Redis 8.8: array", "Unsupported data type: array")]
     [InlineData("Redis 8.8: vector set", "Unsupported data type: module type vectorset")]
     public void The_error_for_an_unsupported_type_names_the_type(string name, string error)
@@ -66,7 +89,7 @@ public sealed class PayloadTests
     }
 
     [Theory]
-    [InlineData(16_377, "787FFE", 9)]
+    [InlineData(16_377, "787FFE", 10)]
     [InlineData(16_378, "787FFF", 14)]
     public void A_stream_whose_backlen_older_servers_would_misread_has_a_version_that_they_refuse(
         int length, string lastByteAndBacklen, int version)

@@ -80,6 +80,17 @@ public sealed class ShardToolTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task The_backups_of_shards_are_exported_as_a_file_each()
+    {
+        await _second.Primary.ExecuteAsync("SET a second");
+        (await RunAsync("backup create")).AssertSuccess();
+
+        var result = await RunAsync($"export {Path.Combine(_folder.Path, "dump.rdb")} --url {BackupUrl}");
+
+        Assert.Matches(@"0 keys of shard1 .*dump-shard1\.rdb.*\s.* 1 key of shard2 ", result.AssertSuccess().Output);
+    }
+
+    [Fact]
     public async Task Keys_are_imported_into_the_shards_and_out_of_them()
     {
         await using TestShard source = new("source"), copy = new("copy");

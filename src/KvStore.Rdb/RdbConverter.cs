@@ -80,18 +80,7 @@ public static class RdbConverter
         stream.MaxDeletedId,
         stream.Collection.Metadata.EntriesAdded,
         [.. ConsumerGroup.GetAll(stream).Select(DumpGroup)],
-        DumpIdempotency(stream));
-
-    // Null keeps the payload readable by servers that lack XADD IDMP.
-    private static RdbIdempotency? DumpIdempotency(RedisStream stream)
-    {
-        var metadata = stream.Collection.Metadata;
-        var producers = new IdempotentProducers(stream);
-        var ids = producers.GetAll();
-        return ids.Count == 0 && producers.HasDefaultSettings
-            ? null
-            : new(producers.DurationSeconds, producers.MaxSize, ids, metadata.IdmpAdded, metadata.IdmpDuplicates);
-    }
+        RdbIdempotency.Create(stream.Collection.Metadata, new IdempotentProducers(stream).GetAll()));
 
     private static RdbConsumerGroup DumpGroup(ConsumerGroup group)
     {

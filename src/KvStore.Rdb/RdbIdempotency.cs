@@ -11,6 +11,10 @@ namespace KvStore.Rdb;
 public sealed record RdbIdempotency(
     long DurationSeconds, long MaxSize, List<IdempotentId> Ids, long AddedCount, long DuplicateCount)
 {
+    /// <summary>The state of a stream that has never used the feature.</summary>
+    internal static RdbIdempotency Default { get; } =
+        new(IdempotentProducers.DefaultDurationSeconds, IdempotentProducers.DefaultMaxSize, [], 0, 0);
+
     /// <summary>Whether the numbers are in range, and no producer has an idempotent ID twice.</summary>
     internal bool IsValid =>
         DurationSeconds is >= 1 and <= IdempotentProducers.DurationLimitSeconds
@@ -18,6 +22,16 @@ public sealed record RdbIdempotency(
         && AddedCount >= 0
         && DuplicateCount >= 0
         && !GroupByProducer().Any(producer => RdbValue.HasDuplicates(producer.Select(id => id.Id)));
+
+    /// <summary>Returns the state of a stored stream, or null if servers that lack the feature lose nothing.</summary>
+    internal static RdbIdempotency? Create(CollectionMetadata metadata, List<IdempotentId> ids)
+    {
+        var durationSeconds = IdempotentProducers.GetDurationSeconds(metadata);
+        var maxSize = IdempotentProducers.GetMaxSize(metadata);
+        return ids.Count == 0 && durationSeconds == Default.DurationSeconds && maxSize == Default.MaxSize
+            ? null
+            : new(durationSeconds, maxSize, ids, metadata.IdmpAdded, metadata.IdmpDuplicates);
+    }
 
     internal ILookup<ReadOnlyMemory<byte>, IdempotentId> GroupByProducer() =>
         Ids.ToLookup(id => id.Producer, KeyComparer.Instance);

@@ -28,6 +28,10 @@ public sealed record RdbKey(
     public static RdbKey FromProblem(ReadOnlyMemory<byte> name, string problem, long expiresAtMs) =>
         new(name, Payload: null, Value: null, expiresAtMs) { Problem = problem };
 
+    /// <summary>Creates a key without a value, such as one that is to be deleted.</summary>
+    public static RdbKey FromName(int database, ReadOnlyMemory<byte> name) =>
+        new(name, Payload: null, Value: null, ExpiresAtMs: 0) { Database = database };
+
     /// <summary>Creates a key from the result of <c>DUMP</c>.</summary>
     public static RdbKey FromPayload(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> payload, long expiresAtMs)
     {
@@ -53,6 +57,23 @@ public sealed record RdbKey(
         return bytes <= MaxPayloadBytes
             ? new RdbKey(name, RdbPayload.Write(value), Value: null, expiresAtMs)
             : new RdbKey(name, Payload: null, value, expiresAtMs);
+    }
+
+    /// <summary>Returns the key with a payload that older servers accept, or null if there is no such payload.</summary>
+    /// <param name="losesState">
+    /// Whether a stream may lose what those servers lack: first its state of <c>XADD IDMP</c>, and then its counters.
+    /// </param>
+    public RdbKey? WithOlderPayload(bool losesState)
+    {
+        if (Payload is not { } payload || Value is null)
+        {
+            return null;
+        }
+
+        var version = RdbPayload.GetVersion(payload.Span);
+        RdbValue[] values = losesState ? [Value, Value.WithoutIdempotency(), Value.WithoutCounters()] : [Value];
+        return values.Select(value => this with { Payload = RdbPayload.Write(value), Value = value })
+            .FirstOrDefault(key => RdbPayload.GetVersion(key.Payload!.Value.Span) < version);
     }
 
     /// <summary>Reads a key's name and value from an RDB file.</summary>

@@ -20,6 +20,10 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
     public RdbValue WithoutIdempotency() =>
         Stream is null ? this : this with { Stream = Stream with { Idempotency = null } };
 
+    /// <summary>Returns the value as Redis 5 and 6 can hold it: without a stream's counters.</summary>
+    public RdbValue WithoutCounters() =>
+        Stream is null ? this : this with { Stream = Stream with { EntriesAdded = null, Idempotency = null } };
+
     /// <summary>Parses a value in any encoding of Redis 2.4 or later, or of Valkey.</summary>
     /// <param name="type">The <see cref="RdbType"/>, which has already been read.</param>
     /// <exception cref="UnsupportedRdbTypeException">The value was skipped because its type is unsupported.</exception>

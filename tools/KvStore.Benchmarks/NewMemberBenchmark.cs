@@ -6,11 +6,13 @@ namespace KvStore.Benchmarks;
 
 /// <summary>
 /// <c>--new-member</c>: measures how long an empty, running node takes from the request that adds it until it is
-/// a full member with all keys. All stores hold the same keys, and are measured in interleaved rounds.
+/// a full member with all keys. All stores hold the same keys, and are measured in interleaved rounds. It also
+/// times an export of those keys.
 /// </summary>
 internal sealed class NewMemberBenchmark(IAnsiConsole console, BenchSettings settings)
 {
     private const string RedisProgram = "redis-server";
+    private const string ToolProgram = "kvstore";
     private const int LoadConnections = 64;
 
     // Lets the spare node finish its startup, and the machine the work that the previous measurement has left.
@@ -37,15 +39,43 @@ internal sealed class NewMemberBenchmark(IAnsiConsole console, BenchSettings set
         }
 
         var seconds = clusters.ConvertAll(_ => new List<double>());
+        var exports = ServerProcess.GetNameAndVersion(ToolProgram) is null ? null : new List<double>();
         for (var round = 1; round <= settings.Rounds; round++)
         {
             foreach (var (index, cluster) in clusters.Index())
             {
                 seconds[index].Add(await MeasureAsync(cluster, round, cancellationToken));
             }
+
+            exports?.Add(await MeasureExportAsync(clusters[0], cancellationToken));
         }
 
         WriteTable(clusters, seconds);
+        console.WriteLine(exports is null
+            ? $"Skipping the export, because {ToolProgram} is not on the PATH."
+            : $"An export to a file takes {SampleStatistics.FormatRange(exports)} s, which is "
+                + $"{SampleStatistics.FormatRange(exports.Zip(seconds[0], (own, node) => own / node))} of that time.");
+    }
+
+    /// <returns>The time from the start of the tool to its exit, in seconds.</returns>
+    private static async Task<double> MeasureExportAsync(LocalCluster cluster, CancellationToken cancellationToken)
+    {
+        await Task.Delay(SettleTime, cancellationToken);
+        var folder = Directory.CreateTempSubdirectory("kvstore-export-");
+        try
+        {
+            var file = Path.Combine(folder.FullName, "dump.rdb");
+            var start = Stopwatch.GetTimestamp();
+            using var tool = Process.Start(ToolProgram, ["export", file, "--node", $"{cluster.Nodes[0]}"]);
+            await tool.WaitForExitAsync(CancellationToken.None); // It receives Ctrl+C too.
+            return tool.ExitCode == 0
+                ? Stopwatch.GetElapsedTime(start).TotalSeconds
+                : throw new AnalysisException("The export has failed.");
+        }
+        finally
+        {
+            folder.Delete(recursive: true);
+        }
     }
 
     private IEnumerable<LocalCluster> CreateRedisPrimaries()

@@ -152,11 +152,12 @@ internal static class CliApplication
                   kvstore backup list
                   kvstore snapshot save backup.snap
                   kvstore import redis://old-redis:6379 --to localhost:6380
+                  kvstore export dump.rdb
 
                 Environment:
                   NODES, JOIN          Node addresses to use when --node is not given.
                   CLUSTER_SECRET       For member, transfer-leader, eviction, shard, backup
-                                       create, snapshot save and recover.
+                                       create, snapshot save, export and recover.
                   CLUSTER_SECRET_FILE  A file that contains the secret.
                   REDIS_PASSWORD       Takes the secret's place if the cluster has none.
                   TLS_CA_CERT_FILE     Certificate authorities to trust (PEM).
@@ -175,6 +176,7 @@ internal static class CliApplication
             {
                 new StatusCommand(context), new TransferLeaderCommand(context), member, eviction, backup, snapshot,
                 shard, new RecoverCommand(context), new ImportCommand(context),
+                new ExportCommand(context),
             },
         };
     }

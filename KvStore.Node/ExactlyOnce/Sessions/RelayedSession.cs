@@ -32,8 +32,8 @@ internal sealed class RelayedSession(
 
     // The commands besides SELECT that run again while the session IsRecovering, because they change the connection.
     private static readonly FrozenSet<string> SessionCommands = FrozenSet.Create(
-        "auth", "client", "discard", "hello", "monitor", "multi", "reset", "traceparent", "unwatch", "watch",
-        "subscribe", "psubscribe", "ssubscribe", "unsubscribe", "punsubscribe", "sunsubscribe");
+        "auth", "client", "discard", "hello", "monitor", "multi", "replconf", "reset", "traceparent", "unwatch",
+        "watch", "subscribe", "psubscribe", "ssubscribe", "unsubscribe", "punsubscribe", "sunsubscribe");
 
     // A request executes before the replies to earlier ones are written, so its effects on the session wait here.
     private readonly Queue<ExecutedRequest> _unanswered = new();

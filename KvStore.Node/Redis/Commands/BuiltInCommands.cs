@@ -22,6 +22,7 @@ internal static class BuiltInCommands
         .. ClusterCommands.All,
         .. ConfigCommands.All,
         .. ConnectionCommands.All,
+        .. ExportCommands.All,
         .. IntrospectionCommands.All,
         .. MonitoringCommands.All,
         .. PubSubCommands.All,

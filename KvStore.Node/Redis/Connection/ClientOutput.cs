@@ -24,6 +24,9 @@ internal sealed class ClientOutput(RedisConnection connection)
     /// </summary>
     public bool IsBackedUp => !_reading.IsCompleted;
 
+    /// <summary>A task that completes when the output is no longer <see cref="IsBackedUp"/>.</summary>
+    public Task Reading => _reading;
+
     /// <summary>Whether so much has been written that it must be sent before the next request executes.</summary>
     public bool IsLarge => _replies.Output.UnflushedBytes > SendThresholdBytes || _writing.Bytes != 0;
 

@@ -174,8 +174,12 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// <summary>The client's span for its next command or transaction, or null.</summary>
     public ActivityContext? TraceParent { get; set; }
 
+    /// <summary>What <c>REPLCONF</c> has asked of the <c>SYNC</c> that follows it.</summary>
+    public SyncOptions SyncOptions { get; set; }
+
     /// <summary>Whether the client has set something that applies to only one command or transaction.</summary>
-    public bool HasStateForNextCommand => TraceParent is not null || Tracking?.CachesNextCommand is not null;
+    public bool HasStateForNextCommand =>
+        TraceParent is not null || Tracking?.CachesNextCommand is not null || SyncOptions != SyncOptions.None;
 
     /// <summary>The blocking command that is in progress, or null. Any thread may read it.</summary>
     public SubmittedCommand? BlockedCommand

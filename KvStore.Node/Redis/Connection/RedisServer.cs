@@ -74,6 +74,9 @@ internal sealed record RedisServer(
     /// <summary>Like <see cref="InlineReads"/>, the transactions of the reads under a read index.</summary>
     public ThreadLocal<Transaction> ReadIndexReads { get; } = new(Reads.CreateReadIndexTransaction);
 
+    /// <summary>Admits two exports at a time. Each has a thread, and keeps the engine from freeing space.</summary>
+    public SemaphoreSlim ExportSlots { get; } = new(2);
+
     public BlockedReads BlockedReads { get; } = new(Store.State);
 
     /// <summary>A token that is canceled when the node begins to shut down.</summary>
@@ -107,5 +110,6 @@ internal sealed record RedisServer(
     {
         InlineReads.Dispose();
         ReadIndexReads.Dispose();
+        ExportSlots.Dispose();
     }
 }

@@ -552,6 +552,11 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             connection.TraceParent = null;
         }
 
+        if (connection.SyncOptions != SyncOptions.None && _calls.Current != ExportCommands.ReplConf)
+        {
+            connection.SyncOptions = SyncOptions.None;
+        }
+
         if (!connection.IsUnauthenticated)
         {
             _unauthenticated = default;

@@ -139,6 +139,7 @@ internal sealed class InfoReport(
         return
         [
             $"redis_version:{Reply.RedisVersion}",
+            "server_name:kvstore",
             $"redis_mode:{(connection.Calls.IsSentinelClient == true ? "sentinel" : server.Mode)}",
 
             // StackExchange.Redis selects a database in a cluster only if the server is Valkey.

@@ -45,6 +45,16 @@ internal sealed class StoreViews(string nodeId, NodeStore store, RaftStatus raft
         return store.State.OpenView(raft.VisibleIndex, prefixOnly, clock.NowMs);
     }
 
+    /// <summary>Opens a point-in-time view of the keys at the last index that is committed and visible.</summary>
+    /// <exception cref="StorageException">The replica is halted, or its data is known to be wrong.</exception>
+    public StateView OpenCommittedView()
+    {
+        health.ThrowIfHalted();
+        return health.Damage is null
+            ? store.State.OpenView(raft.ApplicableIndex, prefixOnly: true, clock.NowMs)
+            : throw new StorageException($"The data of {nodeId} is damaged, so it is not exported.");
+    }
+
     /// <summary>
     /// Opens a snapshot that includes the whole log, committed or not. A new cluster can be bootstrapped from it.
     /// </summary>

@@ -10,15 +10,14 @@ public static class UnsupportedCommands
     public static string? FindAdvice(string name) => name.ToLowerInvariant() switch
     {
         "save" or "bgsave" or "bgrewriteaof" =>
-            "every write is already on disk; use 'kvstore snapshot save' to make a backup",
-        "sync" or "psync" or "replconf" =>
-            "Redis cannot replicate from this store; use 'kvstore import' to copy the data to it",
+            "every write is already on disk; use 'kvstore snapshot save' for a backup, or 'kvstore export'",
+        "psync" => "Redis cannot replicate from this store; use 'kvstore export' to copy the data to it",
         "replicaof" or "slaveof" or "failover" =>
             "the nodes elect the leader; use 'kvstore transfer-leader' to choose one",
         "shutdown" => "stop the node's process instead",
         "asking" or "restore-asking" or "trimslots" => "no slot is ever split between two shards",
         "debug" or "pfdebug" or "pfselftest" => "it exists only to test Redis itself",
-        "migrate" => "use 'kvstore import' to copy all keys, or DUMP and RESTORE to copy one",
+        "migrate" => "use 'kvstore export' to copy all keys, or DUMP and RESTORE to copy one",
         _ => null,
     };
 }

@@ -119,6 +119,19 @@ public sealed partial class Entry
         return isFound ? DatabaseCatalog.Decode(GetRow(position), Term) : null;
     }
 
+    /// <summary>Returns whether the entry writes or deletes an element row of a collection.</summary>
+    internal bool WritesElementsOf(ByteString id)
+    {
+        if (Block is not { } block || KeyCount == RowCount)
+        {
+            return false;
+        }
+
+        var prefix = ElementRow.CreateKey(id.Span, element: default);
+        var position = block.LowerBound(prefix);
+        return position < RowCount && block.GetKey(position).StartsWith(prefix);
+    }
+
     /// <summary>Sets the term and the index.</summary>
     public void SetPosition(long term, long index) => (Term, Index) = (term, index);
 

@@ -7,7 +7,7 @@ namespace KvStore.Storage;
 public sealed class LogReader : IDisposable
 {
     private readonly IStorageView _log;
-    private readonly long _firstIndex;
+    private long _firstIndex;
 
     internal LogReader(IStorageView log, long firstIndex, long lastIndex)
     {
@@ -19,7 +19,7 @@ public sealed class LogReader : IDisposable
     /// <summary>The last index of the range. It precedes the first if the range is empty.</summary>
     public long LastIndex { get; }
 
-    /// <summary>Appends the range's first entries to a stream, as an encoded <see cref="EntryBatch"/>.</summary>
+    /// <summary>Moves the range's first entries to a stream, as an encoded <see cref="EntryBatch"/>.</summary>
     /// <param name="maxBytes">The size at which to stop. The last log row may exceed it.</param>
     /// <returns>The last entry that was copied; null if the range is empty.</returns>
     /// <exception cref="StorageException">The disk failed, or an entry is missing.</exception>
@@ -57,7 +57,8 @@ public sealed class LogReader : IDisposable
             nextIndex = rowLastIndex + 1;
             return !isLastRow;
         });
-        return last ?? throw LogStore.CreateMissingEntryException(nextIndex);
+        _firstIndex = (last ?? throw LogStore.CreateMissingEntryException(nextIndex)).Index + 1;
+        return last;
     }
 
     /// <summary>Passes the receipt of each entry in the range that has one to a callback, in order.</summary>

@@ -35,7 +35,7 @@ public sealed class StateView : IDisposable
     /// The cluster time against which TTLs are evaluated. With 0, expired rows remain until the log deletes them, so
     /// all nodes produce the same view for the same index.
     /// </summary>
-    internal long NowMs { get; init; }
+    public long NowMs { get; internal init; }
 
     /// <summary>The catalog as of the view. The first use may read the disk.</summary>
     public DatabaseCatalog Catalog => field ??= Scan(KeyRange.WithPrefix(DatabaseCatalog.RowKey))
@@ -55,9 +55,20 @@ public sealed class StateView : IDisposable
     /// <param name="after">The key after which to start, or null to start with the first.</param>
     public IEnumerable<StateRow> Rows(
         int database = 0, bool withStrings = true, byte[]? prefix = null, byte[]? after = null) =>
-        Scan(StoredKey.GetRange(Catalog.GetNamespace(database), prefix, after), withStrings)
-            .Where(row => !Catalog.IsForeignStored(row.Key) && !HasOnlyExpiredFields(row))
-            .Select(row => row with { Key = StoredKey.Decode(row.Key) });
+        ToClientRows(Scan(StoredKey.GetRange(Catalog.GetNamespace(database), prefix, after), withStrings));
+
+    /// <summary>Returns the one of the <see cref="Rows"/> that has a key, or null if there is none.</summary>
+    public StateRow? Find(DatabaseKey key)
+    {
+        var stored = Catalog.ToStoredKey(key);
+        var rows = ToClientRows(Scan(new KeyRange(stored, KeyRange.Successor(stored.Span))));
+        return rows.Cast<StateRow?>().FirstOrDefault();
+    }
+
+    /// <summary>Enumerates the source code of the function libraries.</summary>
+    public IEnumerable<ReadOnlyMemory<byte>> FunctionLibraries() =>
+        Scan(KeyRange.WithPrefix(ElementRow.CreateKey(ElementRow.FunctionsId.Span, [FunctionRow.LibraryTag])))
+            .Select(row => row.Value);
 
     /// <summary>Returns one of the <see cref="Rows"/>, with a chunked string assembled into a plain one.</summary>
     public StateRow WithWholeString(StateRow row) => row.Type == DataType.ChunkedString ? AssembleString(row) : row;
@@ -78,6 +89,10 @@ public sealed class StateView : IDisposable
         return _overlay.Scan(range, ScanApplied(range, withStrings))
             .Where(row => row.ExpiresAtMs == 0 || row.ExpiresAtMs > NowMs);
     }
+
+    private IEnumerable<StateRow> ToClientRows(IEnumerable<StateRow> stored) => stored
+        .Where(row => !Catalog.IsForeignStored(row.Key) && !HasOnlyExpiredFields(row))
+        .Select(row => row with { Key = StoredKey.Decode(row.Key) });
 
     // The engine's view has a single iterator. Each batch seeks again, so that enumerations can be nested.
     private IEnumerable<StateRow> ScanApplied(KeyRange range, bool withStrings)

@@ -64,7 +64,7 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
         static field => Math.Max(field.Key.Length, field.Value.Length) <= InsertionOrder.MaxListpackValueBytes);
 
     /// <summary>Converts a row of the <see cref="RedisCollection.Collection"/> to a field.</summary>
-    public Row Decode(in Row stored) => Decode(stored, out _);
+    public Row Decode(in Row stored) => Decode(stored, Metadata, out _);
 
     /// <summary>Returns a field by its rank among the stored rows, or null if it has expired.</summary>
     /// <param name="withValue">Whether the value counts toward the read limit.</param>
@@ -152,6 +152,14 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
         return bytes;
     }
 
+    /// <summary>Converts a stored row to a field and its <see cref="InsertionOrder"/>.</summary>
+    internal static Row Decode(in Row stored, CollectionMetadata metadata, out long sequence)
+    {
+        var length = 0;
+        sequence = metadata.LastSequence > 0 ? InsertionOrder.Decode(stored.Value.Span, out length) : 0;
+        return new Row(stored.Key, stored.Value[length..], stored.ExpiresAtMs);
+    }
+
     private RowCursor ScanStored() => Collection.Rows.Scan(KeyRange.All, limit: Collection.Count);
 
     private ArraySegment<Row> ReadInExpiryOrder(bool withValues)
@@ -164,7 +172,7 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
             if (IsLive(stored, withValues))
             {
                 // Redis inserts a field before those that expire at the same time.
-                fields[count] = Decode(stored, out var sequence);
+                fields[count] = Decode(stored, Metadata, out var sequence);
                 var expiresAtMs = stored.ExpiresAtMs;
                 sortKeys[count++] = expiresAtMs > 0 ? (expiresAtMs, -sequence) : (long.MaxValue, sequence);
             }
@@ -172,13 +180,6 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
 
         Array.Sort(sortKeys, fields, 0, count);
         return new ArraySegment<Row>(fields, 0, count);
-    }
-
-    private Row Decode(in Row stored, out long sequence)
-    {
-        var length = 0;
-        sequence = HasSequences ? InsertionOrder.Decode(stored.Value.Span, out length) : 0;
-        return new Row(stored.Key, stored.Value[length..], stored.ExpiresAtMs);
     }
 
     private void Write(

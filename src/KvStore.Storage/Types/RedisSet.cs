@@ -11,9 +11,11 @@ namespace KvStore.Storage;
 /// </remarks>
 public sealed class RedisSet(StoredCollection collection) : RedisCollection(collection), IScoredSet
 {
+    /// <summary>The length of a slot row's name, with which the value of a member's row starts.</summary>
+    internal const int SlotElementBytes = 1 + sizeof(long);
+
     private const byte MemberTag = 0;
     private const byte SlotTag = 1;
-    private const int SlotElementBytes = 1 + sizeof(long);
 
     private static readonly KeyRange MemberRows = KeyRange.WithPrefix(new[] { MemberTag });
 

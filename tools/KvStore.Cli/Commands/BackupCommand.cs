@@ -28,6 +28,16 @@ internal abstract class BackupCommand : ClusterCommand
 
     protected string? ClusterId => Parsed.GetValue(_clusterId);
 
+    /// <summary>The options that say which backups to read.</summary>
+    protected Option[] LocationOptions => [_url, _clusterId];
+
+    protected static Option<string> CreateTemporaryDirectoryOption() => new("--temp-dir")
+    {
+        Description = "Where to unpack the backup, which takes as much space as a node's data. "
+            + "Default: next to DATA_DIR if that is set, or else the system's temporary directory.",
+        HelpName = "dir",
+    };
+
     protected static string FormatKeys(long count) => count == 1 ? "1 key" : $"{count:N0} keys";
 
     protected static object ToJson(BackupRange range) => new
@@ -38,7 +48,7 @@ internal abstract class BackupCommand : ClusterCommand
         LastTime = BackupRange.Format(range.LastTimeMs),
     };
 
-    protected sealed override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
+    protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
         var url = Parsed.GetValue(_url)
             ?? (Context.HasBackupUrl ? null : await AskClusterForUrlAsync(cancellationToken));

@@ -4,7 +4,6 @@ using KvStore.Backup;
 using KvStore.Cli.Import;
 using KvStore.Cli.Infrastructure;
 using KvStore.Cli.Restore;
-using KvStore.Client;
 using KvStore.Storage;
 
 namespace KvStore.Cli.Commands;
@@ -33,12 +32,7 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
     private readonly Option<bool> _replace = new("--replace") { Description = "Overwrite the keys that exist now." };
     private readonly Option<bool> _dryRun = new("--dry-run") { Description = "Count the keys, and write nothing." };
 
-    private readonly Option<string> _temporaryDirectory = new("--temp-dir")
-    {
-        Description = "Where to unpack the backup, which takes as much space as a node's data. "
-            + "Default: next to DATA_DIR if that is set, or else the system's temporary directory.",
-        HelpName = "dir",
-    };
+    private readonly Option<string> _temporaryDirectory = CreateTemporaryDirectoryOption();
 
     public BackupRestoreKeysCommand(CliContext context)
         : base("restore-keys", "Copy the keys of a point in time into the running cluster.", context)
@@ -63,10 +57,7 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
 
     protected override async Task<ExitCode> ExecuteAsync(IBackupTarget target, CancellationToken cancellationToken)
     {
-        var client = CreateClient();
-        var cluster = new ClusterTarget(client, Context, cancellationToken);
-        (await cluster.ConnectAsync()).Dispose(); // A wrong address or password shows before the download.
-        await FindOwnersAsync(client, cluster, cancellationToken);
+        var cluster = await ConnectAsync(cancellationToken); // A wrong address or password shows before the download.
         var point = new RestorePoint(Parsed.GetValue(_time), Parsed.GetValue(_index), ClusterId ?? cluster.ClusterId);
         var parent = Parsed.GetValue(_temporaryDirectory) ?? Context.GetTemporaryDirectory();
         using var directory = new ScratchDirectory(parent);
@@ -126,22 +117,6 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
         ReportItem.WriteList(output, "The cluster rejected:", report.Failed);
     }
 
-    // Slots may have moved since the backup.
-    private async Task FindOwnersAsync(ClusterClient client, ClusterTarget cluster, CancellationToken cancellationToken)
-    {
-        var node = (await client.GetStatusAsync(cancellationToken)).Nodes.First(node => node.Status is not null);
-        if (await new ShardClient(client.Nodes).GetShardsAsync(node.Address, key: null, cancellationToken) is { } info
-            && info.Shards.Sum(shard => SlotSet.Parse(shard.Slots).Count) == HashSlot.Count)
-        {
-            cluster.Shards =
-            [
-                .. from shard in info.Shards
-                   let own = shard.Name == info.Self ? client : CreateShardClient(client, shard)
-                   select new ClusterTarget(own, Context, cancellationToken) { Slots = SlotSet.Parse(shard.Slots) },
-            ];
-        }
-    }
-
     private Report CopyKeys(
         NodeStore store, RestoreResult source, ClusterTarget cluster, CancellationToken cancellationToken)
     {
@@ -154,7 +129,8 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
         var expired = 0L;
         using var progress = new ProgressReporter(Context, count => $"{count:N0} of {FormatKeys(total)}", () => total);
         var live = keys.Read(OnExpired, cancellationToken);
-        KeyBatches.ForEach(live, cluster, own => toDatabase ?? own, progress, restorer.Restore, cancellationToken);
+        using var batches = new KeyBatches(cluster, own => toDatabase ?? own, cancellationToken);
+        batches.ForEach(live, restorer.Restore, progress);
         var time = BackupRange.Format(source.Time);
         return new Report(
             source.Index, time, isDryRun, restorer.RestoredCount, restorer.KeptCount, expired, restorer.Failed);

@@ -2,7 +2,9 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Net.Http.Headers;
 using KvStore.Cli.Infrastructure;
+using KvStore.Cli.Restore;
 using KvStore.Client;
+using KvStore.Storage;
 
 namespace KvStore.Cli.Commands;
 
@@ -64,6 +66,30 @@ internal abstract class ClusterCommand : LeafCommand
             OperationTimeout = timeout, // Repeating a change is safe, and the next attempt may find a new leader.
         };
         return new ClusterClient(nodes, addresses) { SeedsHint = SeedsHint };
+    }
+
+    /// <summary>Connects to the leader's Redis listener once, and finds the shards that have slots.</summary>
+    /// <param name="cancellationToken">It also cancels the result's later connections.</param>
+    protected async Task<ClusterTarget> ConnectAsync(CancellationToken cancellationToken)
+    {
+        var client = CreateClient();
+        var cluster = new ClusterTarget(client, Context, cancellationToken);
+        (await cluster.ConnectAsync()).Dispose();
+        var node = (await client.GetStatusAsync(cancellationToken)).Nodes.First(node => node.Status is not null);
+        if (await new ShardClient(client.Nodes).GetShardsAsync(node.Address, key: null, cancellationToken) is { } info
+            && info.Shards.Sum(shard => SlotSet.Parse(shard.Slots).Count) == HashSlot.Count)
+        {
+            cluster.Shards =
+            [
+                .. from shard in info.Shards
+                   let slots = SlotSet.Parse(shard.Slots)
+                   where slots.Count > 0
+                   let own = shard.Name == info.Self ? client : CreateShardClient(client, shard)
+                   select new ClusterTarget(own, Context, cancellationToken) { Name = shard.Name, Slots = slots },
+            ];
+        }
+
+        return cluster;
     }
 
     /// <summary>Creates a client for each shard, or returns null if the cluster has none.</summary>

@@ -45,19 +45,19 @@ internal sealed class ImportCommand : LeafCommand
             copied: from the source's (default 0) to the target's (default the same).
 
             Either side may be a Redis Cluster or a KvStore with shards. Name any of its
-            nodes, and do not move slots during the import.
+            nodes, and do not move slots during the import. For the way back to Redis,
+            see 'kvstore export'.
 
             Examples:
               kvstore import redis://:PASSWORD@old-redis:6379 --to localhost:6380
               kvstore import dump.rdb --to localhost:6380
               kvstore import dump.rdb --database 20 --to localhost:6380/5
-              kvstore import localhost:6380 --to redis://old-redis:6379 --once
             """;
         ExitCodes[ExitCode.Success] = "The target has all of the source's data.";
         ExitCodes[ExitCode.Failure] = "The import failed before it was verified.";
         ExitCodes[ExitCode.ProblemsFound] = "Some data could not be imported. The output lists it.";
         _source.Validators.Add(ValidateSource);
-        _target.Validators.Add(ValidateTarget);
+        _target.Validators.Add(RedisEndpoint.ValidateTarget);
         _database.Validators.Add(ValidateDatabase);
         AddPositional(_source);
         AddOptions(_target, _database, _once);
@@ -82,14 +82,6 @@ internal sealed class ImportCommand : LeafCommand
         }
     }
 
-    private static void ValidateTarget(OptionResult result)
-    {
-        if (result.Tokens is [var token] && RedisEndpoint.ParseAddress(token.Value) is null)
-        {
-            result.AddError("--to must be a Redis address such as localhost:6380 or rediss://:password@host:6379[/0].");
-        }
-    }
-
     // Returns the database that the source's address names, if it is an address and names one.
     private static int? GetNamedDatabase(string source) =>
         !File.Exists(source) && RedisEndpoint.ParseAddress(source) is { } address
@@ -110,14 +102,14 @@ internal sealed class ImportCommand : LeafCommand
 
     protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
-        ImportReport report;
+        CopyReport report;
         try
         {
             report = await ImportAsync(cancellationToken);
         }
-        catch (Exception e) when (Unwrap(e) is IOException or RdbException or UnauthorizedAccessException)
+        catch (Exception e) when (e.Unwrap() is IOException or RdbException or UnauthorizedAccessException)
         {
-            var cause = Unwrap(e);
+            var cause = e.Unwrap();
             var reason = cause is EndOfStreamException ? "The source's data ended unexpectedly" : cause.Message;
             var isTruncatedFile = cause is EndOfStreamException && File.Exists(Parsed.GetRequiredValue(_source));
             var advice = cause is RdbException || isTruncatedFile
@@ -126,14 +118,14 @@ internal sealed class ImportCommand : LeafCommand
             throw new CliException($"{reason.TrimEnd('.')}. {advice}", e);
         }
 
-        WriteResult(report, WriteText);
+        WriteResult(report, CopyReport.WriteText);
         return report.Complete ? ExitCode.Success : ExitCode.ProblemsFound;
     }
 
-    private async Task<ImportReport> ImportAsync(CancellationToken interrupt)
+    private async Task<CopyReport> ImportAsync(CancellationToken interrupt)
     {
         var source = Parsed.GetRequiredValue(_source);
-        var endpoint = CreateEndpoint(Parsed.GetRequiredValue(_target));
+        var endpoint = RedisEndpoint.Create(Parsed.GetRequiredValue(_target), Context);
         var isFile = File.Exists(source);
 
         // While changes are streamed, Ctrl+C is the normal way to finish. In the other modes it aborts the import.
@@ -146,35 +138,39 @@ internal sealed class ImportCommand : LeafCommand
         var target = new ImportTarget(endpoint);
         var databases = new DatabaseMap(database, endpoint.Database, target, abort);
         var import = Task.Run(
-            async () => isFile ? CreateImporter(master: null).ImportFile(source) : await ImportServerAsync(), abort);
+            async () => isFile ? Run(master: null, importer => importer.ImportFile(source)) : await ImportServerAsync(),
+            abort);
 
         // The importer uses blocking sockets and notices cancellation only between batches, so an abort does not wait.
         return await import.WaitAsync(abort);
 
-        Importer CreateImporter(ClusterMaster? master) =>
-            new(target, databases, Context, abort) { SourceMaster = master };
+        CopyReport Run(ClusterMaster? master, Func<Importer, CopyReport> run)
+        {
+            using var importer = new Importer(target, databases, Context, abort) { SourceMaster = master };
+            return run(importer);
+        }
 
-        async Task<ImportReport> ImportServerAsync()
+        async Task<CopyReport> ImportServerAsync()
         {
             target.CheckConnection();
-            var server = CreateEndpoint(source);
+            var server = RedisEndpoint.Create(source, Context);
             if (ClusterMaster.FindAll(server) is not { } masters)
             {
-                return CreateImporter(master: null).ImportServer(server, stopStreaming);
+                return Run(master: null, importer => importer.ImportServer(server, stopStreaming));
             }
 
             // The first failure ends the command, rather than waiting for the Ctrl+C that ends the other streams.
-            var reports = new List<ImportReport>();
+            var reports = new List<CopyReport>();
             await foreach (var finished in Task.WhenEach(masters.ConvertAll(StartImport)))
             {
                 reports.Add(await finished);
             }
 
-            return ImportReport.Combine(reports);
+            return CopyReport.Combine(reports);
         }
 
-        Task<ImportReport> StartImport(ClusterMaster master) => Task.Factory.StartNew(
-            () => CreateImporter(master).ImportServer(master.Endpoint, stopStreaming),
+        Task<CopyReport> StartImport(ClusterMaster master) => Task.Factory.StartNew(
+            () => Run(master, importer => importer.ImportServer(master.Endpoint, stopStreaming)),
             abort,
             TaskCreationOptions.LongRunning,
             TaskScheduler.Default);
@@ -182,26 +178,4 @@ internal sealed class ImportCommand : LeafCommand
 
     private void AnnounceVerification() =>
         Context.Error.WriteLine("Finishing the import and verifying all keys. Press Ctrl+C again to abort.");
-
-    private RedisEndpoint CreateEndpoint(string text)
-    {
-        var address = RedisEndpoint.ParseAddress(text)!;
-        var certificates = address.Scheme == RedisEndpoint.TlsScheme ? Context.GetCertificates() : null;
-        return new RedisEndpoint(address, certificates);
-    }
-
-    private static Exception Unwrap(Exception e) =>
-        e is AggregateException { InnerException: { } inner } ? Unwrap(inner) : e;
-
-    private static void WriteText(TextWriter output, ImportReport report)
-    {
-        ReportItem.WriteList(output, "These keys exist only in the target and were left in place:", report.ExtraKeys);
-        ReportItem.WriteList(output, "Skipped:", report.Skipped);
-        ReportItem.WriteList(output, "The target is missing:", report.Missing);
-        if (report.Complete)
-        {
-            var data = report.Skipped.Count == 0 ? "data" : "other data";
-            output.WriteLine($"The target has all of the source's {data}. Keys verified: {report.KeysVerified:N0}.");
-        }
-    }
 }

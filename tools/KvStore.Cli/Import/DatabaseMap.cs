@@ -56,9 +56,9 @@ internal sealed class DatabaseMap(
         var reason = (namedSource, namedTarget) switch
         {
             (not null, _) => $"only database {namedSource} was asked for",
-            (_, not null) => $"--to names one database; remove its /{namedTarget} to import all of them",
+            (_, not null) => $"--to names one database; remove its /{namedTarget} to copy all of them",
             _ => $"the target has no such database ({GetSelectError(source)}); "
-                + $"import it into an unused one with --database {source} --to {target}/N",
+                + $"copy it into an unused one with --database {source} --to {target}/N",
         };
         return new ReportItem(source, $"{keyCount} {(keyCount == 1 ? "key" : "keys")}: {reason}");
     }

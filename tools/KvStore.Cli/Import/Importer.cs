@@ -1,6 +1,5 @@
 using KvStore.Cli.Infrastructure;
 using KvStore.Rdb;
-using KvStore.Resp;
 
 namespace KvStore.Cli.Import;
 
@@ -12,9 +11,11 @@ namespace KvStore.Cli.Import;
 /// <param name="cancellationToken">Aborts the import between two batches.</param>
 internal sealed class Importer(
     ImportTarget target, DatabaseMap databases, CliContext context, CancellationToken cancellationToken)
+    : IDisposable
 {
-    private readonly List<ReportItem> _missing = [];
-    private readonly List<ReportItem> _skipped = [];
+    private const string StopWritingAdvice = "stop all writers to the source, and run the import again";
+
+    private readonly KeyCopier _copier = new(target, databases, context, cancellationToken);
 
     /// <summary>The source, if it is one master of a cluster. Other importers copy the others meanwhile.</summary>
     public ClusterMaster? SourceMaster { get; init; }
@@ -22,28 +23,28 @@ internal sealed class Importer(
     /// <summary>Imports the keys and the function libraries of an RDB file.</summary>
     /// <exception cref="IOException">The file is unreadable, or the target is unavailable.</exception>
     /// <exception cref="RdbException">The file is corrupt, or its format is too new.</exception>
-    public ImportReport ImportFile(string path)
+    public CopyReport ImportFile(string path)
     {
         target.CheckConnection();
         databases.CheckTarget();
         using var stream = File.OpenRead(path);
         var firstPass = new RdbFile(new RdbReader(stream));
         var sizes = new SortedDictionary<int, long>();
-        var copied = Copy(Count(firstPass.ReadKeys(), sizes), () => firstPass.EstimatedKeyCount);
-        CopyFunctionLibraries(firstPass.Functions);
-        ReportOmittedDatabases(sizes);
+        _copier.Copy(Count(firstPass.ReadKeys(), sizes), () => firstPass.EstimatedKeyCount);
+        _copier.ReportMissing(_copier.LoadFunctionLibraries(firstPass.Functions).Errors);
+        _copier.ReportOmittedDatabases(sizes);
 
         stream.Position = 0;
-        var secondPass = new RdbFile(new RdbReader(stream));
-        var verified = Verify(secondPass.ReadKeys(), static keys => keys, () => copied);
-        return new ImportReport(copied, verified, _missing, _skipped, ExtraKeys: []);
+        var keyCount = CountCopied(sizes);
+        _copier.Verify(new RdbFile(new RdbReader(stream)).ReadKeys(), static keys => keys, () => keyCount);
+        return _copier.CreateReport(extraKeys: []);
     }
 
     /// <summary>Imports the keys and the function libraries of a running server.</summary>
     /// <param name="stopStreaming">Stops waiting for more writes and starts verification when canceled.</param>
     /// <exception cref="IOException">The source or the target is unavailable, or denies access.</exception>
     /// <exception cref="RdbException">The source's RDB format is too new.</exception>
-    public ImportReport ImportServer(RedisEndpoint source, CancellationToken stopStreaming)
+    public CopyReport ImportServer(RedisEndpoint source, CancellationToken stopStreaming)
     {
         target.CheckConnection();
         databases.CheckTarget();
@@ -51,18 +52,18 @@ internal sealed class Importer(
         // Everything except the keys is read first, so that a missing permission is reported before the long copy.
         using (var client = new RespClient(source))
         {
-            CopyFunctionLibraries(KeyReader.ReadFunctionLibraries(client));
+            _copier.ReportMissing(_copier.LoadFunctionLibraries(KeyReader.ReadFunctionLibraries(client)).Errors);
         }
 
         var sizes = ReadDatabaseSizes(source);
-        foreach (var omitted in DescribeOmittedDatabases(sizes))
+        foreach (var omitted in _copier.DescribeOmittedDatabases(sizes))
         {
             context.Error.WriteLine($"Not importing {omitted}.");
         }
 
-        var keyCount = sizes.Where(size => IsCopied(size.Key)).Sum(size => size.Value);
+        var keyCount = CountCopied(sizes);
         using var replication = TryStartReplication(source);
-        var copied = Copy(replication?.Snapshot.ReadKeys() ?? Scan(source, sizes), () => keyCount);
+        _copier.Copy(replication?.Snapshot.ReadKeys() ?? Scan(source, sizes), () => keyCount);
         if (replication is not null)
         {
             var streamDatabase = replication.Snapshot.StreamDatabase;
@@ -74,19 +75,34 @@ internal sealed class Importer(
         }
 
         // The source may have started to use other databases meanwhile.
-        var skippedCount = replication?.SkippedCount;
+        var writeMark = ReadWriteMark(source, replication);
         sizes = ReadDatabaseSizes(source);
-        ReportOmittedDatabases(sizes);
-        var verified = Verify(Scan(source, sizes), keys => Reread(source, replication, keys), () => keyCount);
-        if (replication?.SkippedCount != skippedCount)
+        _copier.ReportOmittedDatabases(sizes);
+        _copier.Verify(Scan(source, sizes), keys => Reread(source, replication, keys), () => keyCount);
+        var extraKeys = FindExtraKeys(source);
+
+        // A scan has no point in time. It proves the copy only if nothing was written while it ran.
+        if (ReadWriteMark(source, replication) != writeMark)
         {
-            var reason = "keys that came from a database that is not imported, or from another slot, while the "
-                + "copy was verified; stop writing to the source and run the import again";
-            _missing.Add(new ReportItem(Database: null, reason));
+            _copier.ReportMissing($"any write that the source received during the verification; {StopWritingAdvice}");
         }
 
-        List<ReportItem> extraKeys = [.. target.Shards.SelectMany(shard => FindExtraKeys(source, shard))];
-        return new ImportReport(copied, verified, _missing, _skipped, extraKeys);
+        return _copier.CreateReport(extraKeys);
+    }
+
+    public void Dispose() => _copier.Dispose();
+
+    // Returns a value that changes when a client writes to the source.
+    private static (long, int) ReadWriteMark(RedisEndpoint source, ReplicationClient? replication)
+    {
+        using var client = new RespClient(source);
+        if (replication is not { Forwarding.IsCompleted: false })
+        {
+            return (KeyReader.ReadChangeCount(client), -1);
+        }
+
+        replication.WaitForCatchUp(client);
+        return (replication.WriteCount, replication.SkippedCount);
     }
 
     private static SortedDictionary<int, long> ReadDatabaseSizes(RedisEndpoint source)
@@ -114,12 +130,11 @@ internal sealed class Importer(
         return KeyReader.Read(client, [.. keys.Select(key => key.Name)]);
     }
 
-    private bool IsCopied(int database) => databases.ToTarget(database) is not null;
-
-    private int ToTarget(int copiedDatabase) => databases.ToTarget(copiedDatabase)!.Value;
+    private long CountCopied(SortedDictionary<int, long> sizes) =>
+        sizes.Where(size => _copier.IsCopied(size.Key)).Sum(size => size.Value);
 
     private IEnumerable<RdbKey> Scan(RedisEndpoint source, SortedDictionary<int, long> sizes) =>
-        KeyReader.ReadAll(source, sizes.Keys.Where(IsCopied));
+        KeyReader.ReadAll(source, sizes.Keys.Where(_copier.IsCopied));
 
     private ReplicationClient? TryStartReplication(RedisEndpoint source)
     {
@@ -171,101 +186,23 @@ internal sealed class Importer(
         }
     }
 
-    /// <summary>Writes keys to the target. Rejected keys are ignored here; <see cref="Verify"/> reports them.</summary>
-    /// <returns>The number of keys sent.</returns>
-    private long Copy(IEnumerable<RdbKey> keys, Func<long> getTotal)
-    {
-        using var progress = new ProgressReporter(context, count => $"{count:N0} keys copied", getTotal);
-        var readable = keys.Where(key => IsCopied(key.Database) && key.Problem is null);
-        KeyBatches.ForEach(
-            readable, target, ToTarget, progress, (leader, batch) => KeyWriter.Write(leader, batch), cancellationToken);
-        return progress.Count;
-    }
-
-    /// <returns>The number of keys compared.</returns>
-    private long Verify(IEnumerable<RdbKey> keys, KeyVerifier.Reread reread, Func<long> getTotal)
-    {
-        using var progress = new ProgressReporter(context, count => $"{count:N0} keys verified", getTotal);
-        var expected = SkipEmpty(keys.Where(key => IsCopied(key.Database)));
-        var verifier = new KeyVerifier(reread);
-        KeyBatches.ForEach(expected, target, ToTarget, progress, verifier.Verify, cancellationToken);
-        _missing.AddRange(verifier.Missing);
-        return progress.Count;
-    }
-
-    private IEnumerable<RdbKey> SkipEmpty(IEnumerable<RdbKey> keys)
-    {
-        foreach (var key in keys)
-        {
-            if (key.IsEmpty)
-            {
-                _skipped.Add(ReportItem.ForKey(key, key.Problem!));
-            }
-            else
-            {
-                yield return key;
-            }
-        }
-    }
-
-    private void CopyFunctionLibraries(IEnumerable<ReadOnlyMemory<byte>> libraries)
-    {
-        foreach (var shard in target.Shards)
-        {
-            using var connection = new TargetConnection(shard, cancellationToken);
-            foreach (var library in libraries)
-            {
-                var reply = connection.Send(RespClient.Command("FUNCTION LOAD REPLACE", library))[0];
-                if (reply.Kind == ReplyKind.Error)
-                {
-                    _missing.Add(new ReportItem(Database: null, $"a function library: {reply.ToText()}"));
-                }
-            }
-        }
-    }
-
-    private IEnumerable<ReportItem> DescribeOmittedDatabases(SortedDictionary<int, long> sizes) =>
-        sizes.Where(size => !IsCopied(size.Key)).Select(size => databases.DescribeOmitted(size.Key, size.Value));
-
-    private void ReportOmittedDatabases(SortedDictionary<int, long> sizes) =>
-        (databases.IsSourceChosen ? _skipped : _missing).AddRange(DescribeOmittedDatabases(sizes));
-
     /// <summary>Finds keys that only the target has, such as those deleted from the source between two runs.</summary>
-    private List<ReportItem> FindExtraKeys(RedisEndpoint sourceEndpoint, IWriteTarget shard)
+    private List<RdbKey> FindExtraKeys(RedisEndpoint endpoint)
     {
-        using var source = new RespClient(sourceEndpoint);
-        using var leader = shard.ConnectToLeader();
-        var sourceSizes = KeyReader.ReadDatabaseSizes(source);
-        var extraKeys = new List<ReportItem>();
-        foreach (var (database, keyCount) in KeyReader.ReadDatabaseSizes(leader))
+        using var source = new RespClient(endpoint);
+        var sizes = KeyReader.ReadDatabaseSizes(source);
+
+        // With slots on either side, the two counts are not of the same keys.
+        var areCountsComparable = SourceMaster is null && !target.HasSlots;
+        return [.. _copier.FindExtraKeys(IsSearched, FindAbsent)];
+
+        bool IsSearched(int database, long count) => !areCountsComparable || count > sizes.GetValueOrDefault(database);
+
+        // If the source has no keys in a database, it may not be able to select it.
+        IEnumerable<ReadOnlyMemory<byte>> FindAbsent(int database, ReadOnlyMemory<byte>[] page)
         {
-            // With slots on either side, the two counts are not of the same keys.
-            var areCountsComparable = SourceMaster is null && !target.HasSlots;
-            if (databases.ToSource(database) is not { } sourceDatabase
-                || (areCountsComparable && keyCount <= sourceSizes.GetValueOrDefault(sourceDatabase)))
-            {
-                continue;
-            }
-
-            leader.Select(database);
-            foreach (var page in KeyReader.ScanNames(leader))
-            {
-                var names = Array.FindAll(
-                    page, name => !ExactlyOnceWriter.IsMarker(name) && SourceMaster?.Owns(name.Span) != false);
-
-                // If the source has no keys in this database, it may not be able to select it.
-                var absent = sourceSizes.ContainsKey(sourceDatabase) ? FindAbsent(sourceDatabase, names) : names;
-                extraKeys.AddRange(absent.Select(name => ReportItem.ForKey(database, name, "not in the source")));
-            }
-        }
-
-        return extraKeys;
-
-        ReadOnlyMemory<byte>[] FindAbsent(int database, ReadOnlyMemory<byte>[] names)
-        {
-            source.Select(database);
-            var replies = source.ExecuteAll(Array.ConvertAll(names, name => RespClient.Command("EXISTS", name)));
-            return [.. names.Where((_, i) => replies[i].Number == 0)];
+            var names = Array.FindAll(page, name => SourceMaster?.Owns(name.Span) != false);
+            return sizes.ContainsKey(database) ? KeyReader.FindAbsent(source, database, names) : names;
         }
     }
 }

@@ -3,28 +3,28 @@ using KvStore.Rdb;
 
 namespace KvStore.Cli.Import;
 
-/// <summary>Processes keys in batches, over several parallel connections.</summary>
-internal static class KeyBatches
+/// <summary>Processes keys in batches, over several parallel connections that stay open between the calls.</summary>
+/// <param name="toTarget">Returns the target's database for that of a key. The connection selects it.</param>
+internal sealed class KeyBatches(IWriteTarget target, Func<int, int> toTarget, CancellationToken cancellationToken)
+    : IDisposable
 {
     private const int ConnectionCount = 3; // The leader executes at most three large writes concurrently.
     private const int MaxBatchKeys = 1_500; // With larger batches, the leader spends half its time in the GC.
     private const int MaxBatchBytes = 1 << 20;
 
-    /// <param name="toTarget">Returns the target's database for that of a key. The connection selects it.</param>
+    private readonly ConcurrentStack<List<TargetConnection>> _idle = []; // Each has a connection to every shard.
+
     /// <param name="progress">Counts the keys of each finished batch.</param>
     /// <exception cref="AggregateException">The action or the enumeration has failed.</exception>
-    public static void ForEach(
-        IEnumerable<RdbKey> keys,
-        IWriteTarget target,
-        Func<int, int> toTarget,
-        ProgressReporter progress,
-        Action<TargetConnection, List<RdbKey>> action,
-        CancellationToken cancellationToken)
+    public void ForEach(
+        IEnumerable<RdbKey> keys, Action<TargetConnection, List<RdbKey>> action, ProgressReporter? progress = null)
     {
         Parallel.ForEach(
             Partitioner.Create(SplitIntoBatches(keys), EnumerablePartitionerOptions.NoBuffering),
             new ParallelOptions { MaxDegreeOfParallelism = ConnectionCount, CancellationToken = cancellationToken },
-            localInit: () => target.Shards.Select(shard => new TargetConnection(shard, cancellationToken)).ToList(),
+            localInit: () => _idle.TryPop(out var connections)
+                ? connections
+                : [.. target.Shards.Select(shard => new TargetConnection(shard, cancellationToken))],
             body: (batch, _, connections) =>
             {
                 foreach (var (shard, connection) in target.Shards.Zip(connections))
@@ -36,10 +36,18 @@ internal static class KeyBatches
                     }
                 }
 
-                progress.Add(batch.Count);
+                progress?.Add(batch.Count);
                 return connections;
             },
-            localFinally: connections => connections.ForEach(connection => connection.Dispose()));
+            localFinally: _idle.Push);
+    }
+
+    public void Dispose()
+    {
+        foreach (var connection in _idle.SelectMany(connections => connections))
+        {
+            connection.Dispose();
+        }
     }
 
     // The keys of a batch are all in the same database.
@@ -58,7 +66,8 @@ internal static class KeyBatches
             }
 
             batch.Add(key);
-            bytes += key.Payload?.Length ?? MaxBatchBytes; // The payload is null if the key is very large.
+            bytes += key.Name.Length + (key.Payload?.Length ?? 0);
+            bytes += key is { Payload: null, Value: not null } ? MaxBatchBytes : 0; // It is too large for a payload.
         }
 
         if (batch.Count > 0)

@@ -62,9 +62,19 @@ internal static class KeyComparison
             return length.Kind == ReplyKind.Integer && length.Number == expectedLength;
         }
 
-        var copy = KeyReader.ParseKey(key.Name, replies);
-        return copy?.Value is not null
-            && SerializeCanonically(copy.Value).AsSpan().SequenceEqual(SerializeCanonically(value));
+        if (KeyReader.ParseKey(key.Name, replies)?.Value is not { } copy)
+        {
+            return false;
+        }
+
+        // Redis 5 and 6 have no counters in their streams.
+        if (value.Stream is { EntriesAdded: null } || copy.Stream is { EntriesAdded: null })
+        {
+            value = value.WithoutCounters();
+            copy = copy.WithoutCounters();
+        }
+
+        return SerializeCanonically(copy).AsSpan().SequenceEqual(SerializeCanonically(value));
     }
 
     private static bool HasExpiry(RdbKey key, long expiresAtMs) =>

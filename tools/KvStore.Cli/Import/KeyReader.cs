@@ -50,6 +50,36 @@ internal static class KeyReader
         return sizes;
     }
 
+    /// <summary>Returns a number that changes with every write, but also when Redis saves its data.</summary>
+    public static long ReadChangeCount(RespClient client)
+    {
+        // KvStore has no unsaved changes, and its offset is its log index. Redis's offset also counts its pings.
+        return FindInfoField(client, "server", "server_name") == "kvstore"
+            ? ReadInfoNumber(client, "replication", "master_repl_offset")
+            : ReadInfoNumber(client, "persistence", "rdb_changes_since_last_save");
+    }
+
+    /// <exception cref="IOException">The server does not report the field.</exception>
+    public static long ReadInfoNumber(RespClient client, string section, string field) => long.Parse(
+        FindInfoField(client, section, field) ?? throw new IOException($"The server's INFO has no {field}."),
+        CultureInfo.InvariantCulture);
+
+    /// <summary>Returns the value of a field of <c>INFO</c>, or null if there is none.</summary>
+    public static string? FindInfoField(RespClient client, string section, string field) =>
+        client.ExecuteOrThrow("INFO", section).ToText().Split("\r\n")
+            .FirstOrDefault(line => line.StartsWith($"{field}:", StringComparison.Ordinal))?[(field.Length + 1)..];
+
+    /// <summary>Returns those of some keys that do not exist.</summary>
+    /// <exception cref="IOException">The server does not tell.</exception>
+    public static List<ReadOnlyMemory<byte>> FindAbsent(RespClient client, int database, ReadOnlyMemory<byte>[] names)
+    {
+        client.Select(database);
+        var replies = client.ExecuteAll(Array.ConvertAll(names, name => RespClient.Command("EXISTS", name)));
+        return Array.FindIndex(replies, reply => reply.Kind != ReplyKind.Integer) is >= 0 and var failed
+            ? throw new IOException($"The source rejected EXISTS: {replies[failed].ToText()}")
+            : [.. names.Where((_, i) => replies[i].Number == 0)];
+    }
+
     /// <summary>Returns the names of all keys in the selected database, one <c>SCAN</c> page at a time.</summary>
     public static IEnumerable<ReadOnlyMemory<byte>[]> ScanNames(RespClient client)
     {

@@ -47,7 +47,7 @@ internal static class KeyWriter
 
         replies ??= target.Send(commands);
         var errors = keys.Select((key, i) => GetError(key, replies[commandRanges[i]])).ToList();
-        RebuildUnsupportedPayloads(target, keys, errors);
+        RewriteUnsupportedPayloads(target, keys, errors);
         return errors;
     }
 
@@ -82,9 +82,10 @@ internal static class KeyWriter
         : key.Value is not null && error.StartsWith(PayloadVersionError, StringComparison.Ordinal);
 
     /// <summary>
-    /// Rewrites with ordinary commands the keys that are too new for the target, and updates their errors.
+    /// Rewrites the keys that are too new for the target, with an older payload or else with ordinary commands, and
+    /// updates their errors.
     /// </summary>
-    private static void RebuildUnsupportedPayloads(
+    private static void RewriteUnsupportedPayloads(
         TargetConnection target, IReadOnlyList<RdbKey> keys, List<string?> errors)
     {
         var indexes = Enumerable.Range(0, keys.Count)
@@ -96,9 +97,8 @@ internal static class KeyWriter
         }
 
         // Such a target may lack the commands of XADD IDMP.
-        var retryErrors = Write(
-            target,
-            indexes.ConvertAll(i => keys[i] with { Payload = null, Value = keys[i].Value!.WithoutIdempotency() }));
+        var retryErrors = Write(target, indexes.ConvertAll(i => keys[i].WithOlderPayload(losesState: true)
+            ?? keys[i] with { Payload = null, Value = keys[i].Value!.WithoutIdempotency() }));
         foreach (var (index, error) in indexes.Zip(retryErrors))
         {
             errors[index] = error;

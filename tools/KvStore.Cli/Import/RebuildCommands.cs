@@ -135,7 +135,9 @@ internal static class RebuildCommands
             yield return Command("XGROUP", "DESTROY", key, "import");
         }
 
-        yield return Command("XSETID", key, stream.LastId);
+        yield return stream.MaxDeletedId == StreamId.Min
+            ? Command("XSETID", key, stream.LastId)
+            : Command("XSETID", key, stream.LastId, "MAXDELETEDID", stream.MaxDeletedId);
         if (stream.Idempotency is not { } idempotency)
         {
             yield break;

@@ -1,3 +1,5 @@
+using System.CommandLine.Parsing;
+using KvStore.Cli.Infrastructure;
 using KvStore.Client;
 
 namespace KvStore.Cli.Import;
@@ -33,6 +35,22 @@ internal sealed record RedisEndpoint(Uri Address, Certificates? Certificates)
             && address is { Scheme: PlainScheme or TlsScheme, Host.Length: > 0 }
             && (address.AbsolutePath is "" or "/" || ParseDatabase(address) is not null);
         return isValid ? address : null;
+    }
+
+    /// <summary>Creates the endpoint for a text that <see cref="ParseAddress"/> accepts.</summary>
+    public static RedisEndpoint Create(string text, CliContext context)
+    {
+        var address = ParseAddress(text)!;
+        return new RedisEndpoint(address, address.Scheme == TlsScheme ? context.GetCertificates() : null);
+    }
+
+    /// <summary>Validates <c>--to</c>. The error does not repeat the address, which may contain a password.</summary>
+    public static void ValidateTarget(OptionResult result)
+    {
+        if (result.Tokens is [var token] && ParseAddress(token.Value) is null)
+        {
+            result.AddError("--to must be a Redis address such as localhost:6380 or rediss://:password@host:6379[/0].");
+        }
     }
 
     /// <summary>Returns the endpoint of another node that has the same credentials and TLS settings.</summary>

@@ -18,11 +18,17 @@ internal sealed class ReplicationClient : IDisposable
     // Redis disconnects a replica that stops sending acknowledgements.
     private static readonly TimeSpan AckInterval = TimeSpan.FromSeconds(1);
 
+    private static readonly HashSet<string> UncountedCommands = new(StringComparer.OrdinalIgnoreCase)
+    {
+        "PING", "REPLCONF", "SELECT", "MULTI", "EXEC", "PUBLISH", "SPUBLISH", "DEL", "UNLINK", "HDEL",
+    };
+
     private readonly RespClient _client;
     private readonly int _eofMarkerLength;
     private readonly long _snapshotOffset; // The source's replication offset at the time of the snapshot.
     private readonly Timer _ackTimer;
     private long _appliedOffset;
+    private long _writeCount;
     private WriteForwarder? _forwarder;
 
     /// <summary>Requests a full resynchronization and waits until the snapshot starts to arrive.</summary>
@@ -67,6 +73,9 @@ internal sealed class ReplicationClient : IDisposable
     /// <inheritdoc cref="WriteForwarder.SkippedCount"/>
     public int SkippedCount => _forwarder?.SkippedCount ?? 0;
 
+    /// <summary>How many writes the source has sent so far, without the deletions that an expiry also sends.</summary>
+    public long WriteCount => Interlocked.Read(ref _writeCount);
+
     /// <summary>The replication offset up to which the source's writes have been sent to the target.</summary>
     private long AppliedOffset => Interlocked.Read(ref _appliedOffset);
 
@@ -87,10 +96,7 @@ internal sealed class ReplicationClient : IDisposable
     /// <exception cref="AggregateException"><see cref="Forwarding"/> has failed.</exception>
     public void WaitForCatchUp(RespClient source)
     {
-        const string Field = "master_repl_offset:";
-        var line = source.ExecuteOrThrow("INFO", "replication").ToText().Split("\r\n")
-            .First(line => line.StartsWith(Field, StringComparison.Ordinal));
-        var sourceOffset = long.Parse(line.AsSpan(Field.Length), CultureInfo.InvariantCulture);
+        var sourceOffset = KeyReader.ReadInfoNumber(source, "replication", "master_repl_offset");
         while (AppliedOffset < sourceOffset)
         {
             Forwarding.Wait(CatchUpPollInterval);
@@ -115,6 +121,11 @@ internal sealed class ReplicationClient : IDisposable
             var commandStart = input.Position;
             var line = input.ReadLine(); // An empty line is a keepalive.
             var arguments = line.Length == 0 ? null : _client.ReadValue(line).Items;
+            if (arguments is [var name, ..] && !UncountedCommands.Contains(name.ToText()))
+            {
+                Interlocked.Increment(ref _writeCount);
+            }
+
             if (arguments is { Length: > 0 } && input.Position - commandStart <= MaxCommandBytes)
             {
                 forwarder.Add(Array.ConvertAll(arguments, argument => argument.Text));

@@ -50,6 +50,13 @@ internal sealed class RespClient : IDisposable
     /// <summary>The database that <see cref="Select"/> last switched to.</summary>
     public int Database { get; private set; }
 
+    /// <summary>How long the server may be silent while a reply is awaited.</summary>
+    public TimeSpan ReadTimeout
+    {
+        get => TimeSpan.FromMilliseconds(_stream.ReadTimeout);
+        set => _stream.ReadTimeout = (int)value.TotalMilliseconds;
+    }
+
     /// <summary>Creates a command from space-separated words, followed by binary arguments.</summary>
     public static ReadOnlyMemory<byte>[] Command(string words, params ReadOnlySpan<ReadOnlyMemory<byte>> arguments) =>
         [.. words.Split(' ').Select(Encode), .. arguments];
@@ -100,6 +107,19 @@ internal sealed class RespClient : IDisposable
         }
 
         return reply;
+    }
+
+    /// <summary>Reads the next value, after any of the empty lines that keep a connection alive.</summary>
+    /// <inheritdoc cref="ReadValue" path="/exception"/>
+    public Reply ReadAfterKeepAlives()
+    {
+        var line = ReadLine();
+        while (line.Length == 0)
+        {
+            line = ReadLine();
+        }
+
+        return ReadValue(line);
     }
 
     /// <summary>Reads the rest of the RESP value that starts with a line.</summary>

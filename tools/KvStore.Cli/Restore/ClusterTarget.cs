@@ -15,7 +15,10 @@ internal sealed class ClusterTarget(ClusterClient cluster, CliContext context, C
     /// <summary>The ID of the cluster; null before the first connection.</summary>
     public string? ClusterId { get; private set; }
 
-    /// <summary>The slots of the cluster, if it is one of several shards that are written.</summary>
+    /// <summary>The name of the cluster, if it is one of several shards.</summary>
+    public string? Name { get; init; }
+
+    /// <summary>The slots of the cluster, if it is one of several shards.</summary>
     public SlotSet? Slots { get; init; }
 
     /// <inheritdoc/>
@@ -55,6 +58,11 @@ internal sealed class ClusterTarget(ClusterClient cluster, CliContext context, C
         }
 
         ClusterId ??= status.ClusterId;
+        if (status.ClusterId != ClusterId)
+        {
+            throw new CliException($"{leader.Id} now belongs to another cluster, as after a restore.");
+        }
+
         var endpoint = new RedisEndpoint(address.Uri, context.GetCertificates());
         var client = new RespClient(endpoint);
         try
@@ -72,5 +80,5 @@ internal sealed class ClusterTarget(ClusterClient cluster, CliContext context, C
         }
     }
 
-    public override string ToString() => "cluster";
+    public override string ToString() => Name ?? "cluster";
 }

@@ -33,7 +33,7 @@ internal sealed class FreeSpaceGuard(CliContext context, string directory, IProg
             throw new CliException(
                 $"There is too little space to unpack the backup in {directory}: {ByteSize.Format(availableBytes)} "
                 + $"is free, and {ByteSize.Format(requiredBytes)} must stay free in case a node uses the volume. "
-                + "No key was restored. Pass --temp-dir with a directory on another volume.");
+                + "Nothing was written. Pass --temp-dir with a directory on another volume.");
         }
     }
 }

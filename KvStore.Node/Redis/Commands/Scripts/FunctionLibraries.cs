@@ -1,6 +1,7 @@
 using KvStore.Resp;
 using KvStore.Scripting;
 using KvStore.Storage;
+using static KvStore.Storage.FunctionRow;
 
 namespace KvStore.Node.Redis;
 
@@ -11,10 +12,6 @@ namespace KvStore.Node.Redis;
 internal static class FunctionLibraries
 {
     private const int IndexEntriesPerStep = 100;
-
-    // The first byte of a row's name. These values are part of the disk format, which can have an unused row at 2.
-    private const byte LibraryTag = 0;
-    private const byte FunctionTag = 1;
 
     public static IEnumerable<(string Name, ReadOnlyMemory<byte> Source)> GetAll(Transaction txn) =>
         Scan(txn, LibraryTag);

@@ -16,9 +16,13 @@ public sealed class IdempotentProducers(RedisStream stream)
     /// <summary>The highest <c>IDMP-MAXSIZE</c> that Redis accepts.</summary>
     public const int MaxSizeLimit = 10_000;
 
+    /// <summary>Redis's default <c>IDMP-DURATION</c>.</summary>
+    public const int DefaultDurationSeconds = 100;
+
+    /// <summary>Redis's default <c>IDMP-MAXSIZE</c>.</summary>
+    public const int DefaultMaxSize = 100;
+
     private const int MaxEvictionsPerAdd = 10; // More than the one row that an add creates, so eviction catches up.
-    private const int DefaultDurationSeconds = 100;
-    private const int DefaultMaxSize = 100;
 
     private static readonly KeyRange LookupRows = KeyRange.WithPrefix((byte[])[StreamRow.IdempotentLookupTag]);
     private static readonly KeyRange EvictionRows = KeyRange.WithPrefix((byte[])[StreamRow.IdempotentEvictionTag]);
@@ -27,38 +31,29 @@ public sealed class IdempotentProducers(RedisStream stream)
     private readonly Transaction _txn = stream.Transaction;
 
     /// <summary>How long an idempotent ID is remembered.</summary>
-    public int DurationSeconds =>
-        _collection.Metadata.IdmpDurationSeconds is > 0 and var seconds ? seconds : DefaultDurationSeconds;
+    public int DurationSeconds => GetDurationSeconds(_collection.Metadata);
 
     /// <summary>How many idempotent IDs are remembered per producer.</summary>
-    public int MaxSize => _collection.Metadata.IdmpMaxSize is > 0 and var size ? size : DefaultMaxSize;
+    public int MaxSize => GetMaxSize(_collection.Metadata);
 
-    /// <summary>Whether both settings have their defaults.</summary>
-    public bool HasDefaultSettings => DurationSeconds == DefaultDurationSeconds && MaxSize == DefaultMaxSize;
+    /// <summary>Returns the <see cref="DurationSeconds"/> of a stream.</summary>
+    public static int GetDurationSeconds(CollectionMetadata metadata) =>
+        metadata.IdmpDurationSeconds is > 0 and var seconds ? seconds : DefaultDurationSeconds;
+
+    /// <summary>Returns the <see cref="MaxSize"/> of a stream.</summary>
+    public static int GetMaxSize(CollectionMetadata metadata) =>
+        metadata.IdmpMaxSize is > 0 and var size ? size : DefaultMaxSize;
 
     /// <summary>Returns the idempotent IDs that <see cref="Restore"/> would keep, oldest first.</summary>
-    public List<IdempotentId> GetAll()
-    {
-        const int NameOffset = 1 + sizeof(ushort);
-        var ids = new List<IdempotentId>();
-        foreach (var (key, value, _) in _collection.Rows.Scan(LookupRows))
-        {
-            if (GetTimeMs(value) >= GetOldestMs(_txn.StartTimeMs))
-            {
-                var nameEnd = NameOffset + BinaryPrimitives.ReadUInt16BigEndian(key.Span[1..]);
-                var entryId = StreamId.Read(value.Span[sizeof(long)..]);
-                ids.Add(new IdempotentId(key[NameOffset..nameEnd], key[nameEnd..], entryId));
-            }
-        }
-
-        return [.. SelectRestorable(ids)];
-    }
+    public List<IdempotentId> GetAll() =>
+        GetAll(_collection.Rows.Scan(LookupRows), _collection.Metadata, _txn.StartTimeMs);
 
     /// <summary>Fills the table of a new stream, whose settings are in place.</summary>
     /// <param name="ids">Distinct idempotent IDs. Those that have expired, or are too long, are left out.</param>
     public void Restore(IEnumerable<IdempotentId> ids)
     {
-        foreach (var producer in SelectRestorable(ids).GroupBy(id => id.Producer, KeyComparer.Instance))
+        var restorable = SelectRestorable(ids, GetOldestMs(_collection.Metadata, _txn.StartTimeMs));
+        foreach (var producer in restorable.GroupBy(id => id.Producer, KeyComparer.Instance))
         {
             var prefix = StreamRow.CreatePrefix(StreamRow.IdempotentEvictionTag, producer.Key.Span);
             foreach (var (index, id) in producer.TakeLast(MaxSize).Index())
@@ -124,6 +119,22 @@ public sealed class IdempotentProducers(RedisStream stream)
         Evict(otherRows, isReverse: false, upToSequence: 0);
     }
 
+    /// <summary>Like <see cref="GetAll()"/>, for the lookup rows of a stream outside a transaction.</summary>
+    internal static List<IdempotentId> GetAll(IEnumerable<Row> lookupRows, CollectionMetadata metadata, long nowMs)
+    {
+        const int NameOffset = 1 + sizeof(ushort);
+        var oldestMs = GetOldestMs(metadata, nowMs);
+        var ids = new List<IdempotentId>();
+        foreach (var (key, value, _) in lookupRows.Where(row => GetTimeMs(row.Value) >= oldestMs))
+        {
+            var nameEnd = NameOffset + BinaryPrimitives.ReadUInt16BigEndian(key.Span[1..]);
+            var entryId = StreamId.Read(value.Span[sizeof(long)..]);
+            ids.Add(new IdempotentId(key[NameOffset..nameEnd], key[nameEnd..], entryId));
+        }
+
+        return [.. SelectRestorable(ids, oldestMs)];
+    }
+
     private static byte[] GetLookupKey(ReadOnlyMemory<byte> producer, ReadOnlyMemory<byte> idempotentId) =>
         [.. StreamRow.CreatePrefix(StreamRow.IdempotentLookupTag, producer.Span), .. idempotentId.Span];
 
@@ -132,15 +143,17 @@ public sealed class IdempotentProducers(RedisStream stream)
 
     private static long GetTimeMs(ReadOnlyMemory<byte> value) => BinaryPrimitives.ReadInt64BigEndian(value.Span);
 
-    private bool IsExpired(ReadOnlyMemory<byte> value) => GetTimeMs(value) < GetOldestMs(_txn.NowMs);
-
-    private long GetOldestMs(long nowMs) => Math.Max(nowMs - (1_000L * DurationSeconds), 0);
+    private static long GetOldestMs(CollectionMetadata metadata, long nowMs) =>
+        Math.Max(nowMs - (1_000L * GetDurationSeconds(metadata)), 0);
 
     // Redis's format has no times, so there an idempotent ID is as old as the ID of its entry says.
-    private IEnumerable<IdempotentId> SelectRestorable(IEnumerable<IdempotentId> ids) => ids
-        .Where(id => id.EntryId.Ms >= (ulong)GetOldestMs(_txn.StartTimeMs))
+    private static IEnumerable<IdempotentId> SelectRestorable(IEnumerable<IdempotentId> ids, long oldestMs) => ids
+        .Where(id => id.EntryId.Ms >= (ulong)oldestMs)
         .Where(id => Math.Max(id.Producer.Length, id.Id.Length) <= Limits.MaxNameBytes)
         .OrderBy(id => id.EntryId);
+
+    private bool IsExpired(ReadOnlyMemory<byte> value) =>
+        GetTimeMs(value) < GetOldestMs(_collection.Metadata, _txn.NowMs);
 
     private void PutRows(byte[] evictionPrefix, long sequence, IdempotentId id, long timeMs)
     {

@@ -35,7 +35,7 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
 
     private StreamId BackfillId => StreamId.Read(group.State.BackfillId.Span);
 
-    private bool IsIndexed => BackfillId == StreamId.Max;
+    private bool IsIndexed => HasConsumerIndex(group.State);
 
     /// <summary>Counts the items, in O(log n).</summary>
     public long Count() => Rows.Count(KeyRange.WithPrefix(_prefix));
@@ -67,8 +67,7 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
     /// <param name="to">The highest ID, or null for no limit.</param>
     public IEnumerable<(StreamId Id, PendingEntry Entry)> Scan(
         StreamId from = default, StreamId? to = null, bool isReverse = false) =>
-        Rows.Scan(StreamRow.GetRange(_prefix, from, to ?? StreamId.Max), isReverse)
-            .Select(static row => (StreamRow.GetId(row), PendingEntry.Parser.ParseFrom(row.Value.Span)));
+        Rows.Scan(StreamRow.GetRange(_prefix, from, to ?? StreamId.Max), isReverse).Select(Decode);
 
     /// <summary>Lazily enumerates one consumer's items in an inclusive ID range.</summary>
     /// <param name="to">The highest ID, or null for no limit.</param>
@@ -230,8 +229,16 @@ public sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
         }
     }
 
+    /// <summary>Returns whether a group's backfill is complete.</summary>
+    internal static bool HasConsumerIndex(ConsumerGroupState state) =>
+        StreamId.Read(state.BackfillId.Span) == StreamId.Max;
+
+    /// <summary>Decodes the row of an item.</summary>
+    internal static (StreamId Id, PendingEntry Entry) Decode(Row row) =>
+        (StreamRow.GetId(row), PendingEntry.Parser.ParseFrom(row.Value.Span));
+
     private byte[] GetConsumerPrefix(ReadOnlySpan<byte> consumer) =>
-        [StreamRow.PendingByConsumerTag, .. GroupKey, (byte)(consumer.Length >> 8), (byte)consumer.Length, .. consumer];
+        StreamRow.CreateConsumerPrefix(group.Name.Span, consumer);
 
     // Flipping the sign bit makes the bytes of negative times sort first.
     private byte[] GetTimeKey(StreamId id, long timeMs) =>

@@ -83,8 +83,12 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
     }
 
     /// <summary>Lazily enumerates and decodes the entries from an ID on, by default all.</summary>
-    public IEnumerable<(StreamId Id, StreamEntry Entry)> Entries(StreamId from = default) => Scan(from, StreamId.Max)
-        .Select(static row => (StreamRow.GetId(row), StreamEntry.Parser.ParseFrom(row.Value.Span)));
+    public IEnumerable<(StreamId Id, StreamEntry Entry)> Entries(StreamId from = default) =>
+        Scan(from, StreamId.Max).Select(Decode);
+
+    /// <summary>Decodes the row of an entry.</summary>
+    internal static (StreamId Id, StreamEntry Entry) Decode(Row row) =>
+        (StreamRow.GetId(row), StreamEntry.Parser.ParseFrom(row.Value.Span));
 
     /// <summary>Returns the ID of the oldest or the newest entry, or null if the stream is empty.</summary>
     public StreamId? FindEndId(bool isNewest) =>

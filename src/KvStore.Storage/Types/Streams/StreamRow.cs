@@ -34,6 +34,13 @@ public static class StreamRow
     internal static byte[] CreatePrefix(byte tag, ReadOnlySpan<byte> name) =>
         [tag, (byte)(name.Length >> 8), (byte)name.Length, .. name];
 
+    /// <summary>Returns the prefix of the rows that list one consumer's pending entries.</summary>
+    internal static byte[] CreateConsumerPrefix(ReadOnlySpan<byte> group, ReadOnlySpan<byte> consumer) =>
+    [
+        PendingByConsumerTag, (byte)(group.Length >> 8), (byte)group.Length, .. group,
+        (byte)(consumer.Length >> 8), (byte)consumer.Length, .. consumer,
+    ];
+
     /// <param name="padding">The number of zero bytes to append. One turns a key into its successor.</param>
     internal static byte[] CreateKey(ReadOnlySpan<byte> prefix, StreamId id, int padding = 0)
     {

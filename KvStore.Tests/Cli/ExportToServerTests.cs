@@ -1,0 +1,146 @@
+using KvStore.Cli.Import;
+using KvStore.Node.Replication;
+using KvStore.Storage;
+using Microsoft.Extensions.DependencyInjection;
+using static KvStore.Tests.Cli.ExportSamples;
+
+namespace KvStore.Tests.Cli;
+
+/// <summary><c>kvstore export --to</c>, into another cluster. KvStore.SystemTests covers real servers.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
+public sealed class ExportToServerTests : IAsyncLifetime, IDisposable
+{
+    private readonly TestCluster _source = new() { Size = 3, Settings = { ["ALLOW_FLUSH"] = "true" } };
+    private readonly TestCluster _target = new() { Size = 1 };
+    private readonly CancellationTokenSource _interrupt = new();
+
+    private int Source => _source.GetRedisPort("leader");
+
+    private int Target => _target.GetRedisPort("leader");
+
+    public Task InitializeAsync() => Task.WhenAll(_source.InitializeAsync(), _target.InitializeAsync());
+
+    public async Task DisposeAsync()
+    {
+        await _interrupt.CancelAsync();
+        await Task.WhenAll(_source.DisposeAsync(), _target.DisposeAsync());
+    }
+
+    public void Dispose() => _interrupt.Dispose();
+
+    [Fact]
+    public async Task Writes_deletions_TTLs_flushes_swaps_and_functions_are_followed()
+    {
+        await RunAsync(Source, "MSET deleted 1 renamed 2", "SET persisted 3 EX 9999", "SELECT 1", "SET old 1");
+        var export = ExportAsync();
+        await WaitForAsync(export, Target, "$1 1", "SELECT 1", "GET old");
+
+        await RunAsync(Source, [.. Writes, "DEL deleted", "RENAME renamed new", "PERSIST persisted"]);
+        await WaitForAsync(export, Target, ":-1", "TTL persisted");
+        await WaitForAsync(export, Target, ":0", "EXISTS deleted renamed");
+        await WaitForAsync(export, Target, ":42", "FCALL answer 0");
+        Assert.Equal(await RunAsync(Source, Reads), await RunAsync(Target, Reads));
+
+        await RunAsync(Source, "SWAPDB 1 2", "SELECT 3", "FLUSHDB", "FUNCTION DELETE shop");
+        await WaitForAsync(export, Target, "*0", "FUNCTION LIST");
+        Assert.Equal(
+            ["+OK", ":0", "+OK", "$1 1", "+OK", ":0"],
+            await RunAsync(Target, "SELECT 1", "DBSIZE", "SELECT 2", "GET old", "SELECT 3", "DBSIZE"));
+
+        await RunAsync(Source, "FLUSHALL", $"SET large {new string('x', 3 << 20)}");
+        await WaitForAsync(export, Target, "*1 $5 large", "KEYS *");
+        await _interrupt.CancelAsync();
+        Assert.Equal("The target has all of the source's data. Keys verified: 1.\n", (await export).Output);
+    }
+
+    [Fact]
+    public async Task An_export_continues_with_the_next_leader()
+    {
+        await RunAsync(Source, "MSET kept 1 deleted 1");
+        var export = ExportAsync();
+        await WaitForAsync(export, Target, ":2", "DBSIZE");
+
+        await _source.StopNodeAsync("leader");
+        var next = await _source.WaitForStableLeaderAsync();
+        await RunAsync(next.RedisPort, "DEL deleted", "SET added 1");
+
+        await WaitForAsync(export, Target, "*3 $1 1 $-1 $1 1", "MGET kept deleted added");
+        await _interrupt.CancelAsync();
+        (await export).AssertSuccess();
+    }
+
+    [Fact]
+    public async Task A_target_with_keys_is_refused_unless_it_is_to_be_replaced()
+    {
+        await RunAsync(Source, "MSET kept 1 deleted 1");
+        (await ExportAsync("--once")).AssertSuccess();
+        await RunAsync(Source, "DEL deleted", "SET kept 2");
+
+        (await ExportAsync("--once")).AssertError(1, "is not empty (keys: 2). Pass --replace");
+        (await ExportAsync("--once", "--replace")).AssertSuccess();
+
+        Assert.Equal(["*2 $1 2 $-1"], await RunAsync(Target, "MGET kept deleted"));
+        (await ExportToAsync(_source.Followers[1].RedisAddress, "--replace")).AssertError(1, "is the cluster that is");
+    }
+
+    [Fact]
+    public async Task One_database_is_copied_into_another_and_the_rest_of_the_target_is_left_alone()
+    {
+        await RunAsync(Source, "SET zero 0", "SELECT 3", "SET three 3");
+        await RunAsync(Target, "SET own 1");
+
+        var refused = await ExportToAsync($"127.0.0.1:{Target}/5");
+        var result = await ExportToAsync($"127.0.0.1:{Target}/5", "--database", "3", "--once");
+
+        refused.AssertError(1, "Nothing was copied, because the target cannot take database 3");
+        Assert.Matches(@"^Skipped:\s+database 0: 1 key", result.AssertSuccess().Output);
+        Assert.Equal(["*1 $3 own", "+OK", "*1 $5 three"], await RunAsync(Target, "KEYS *", "SELECT 5", "KEYS *"));
+    }
+
+    [Theory]
+    [InlineData("export", "SET late 1")]
+    [InlineData("export", "DEL first")]
+    [InlineData("import", "SET late 1")] // It has claimed all data, although its scan had passed the key.
+    public async Task A_write_during_the_verification_makes_the_copy_incomplete(string tool, string write)
+    {
+        await RunAsync(Source, "SET first 1");
+        using var writer = new RespClient(GetEndpoint(Source));
+        await using var target = new InterceptingTarget(GetEndpoint(Target), (command, _) =>
+        {
+            if (command[0] == "DUMP")
+            {
+                writer.ExecuteOrThrow(write.Split(' '));
+            }
+        });
+
+        var result = tool == "export"
+            ? await ExportToAsync($"{target.Endpoint}", "--once")
+            : await KvStoreCli.RunAsync("import", $"127.0.0.1:{Source}", "--to", $"{target.Endpoint}", "--once");
+
+        Assert.Matches("received during the verification.*stop all writers", result.AssertExitCode(3).Output);
+    }
+
+    [Fact]
+    public async Task Without_the_log_the_rows_tell_what_has_changed()
+    {
+        await RunAsync(Source, "MSET unchanged 1 changed 1", "SELECT 1", "SET swapped 1");
+        var index = await _source.GetLastIndexAsync();
+        await RunAsync(Source, "APPEND changed x", "SWAPDB 1 2");
+        var services = _source.Leader.Services;
+        using var view = await services.GetRequiredService<ReplicationLoop>()
+            .QueryAsync(replica => replica.Views.OpenCommittedView());
+
+        var changes = ChangedKeys.Find(view, index, reader: null, services.GetRequiredService<NodeStore>().Log);
+
+        var rows = changes.UnlistedDatabases.SelectMany(changes.Rows);
+        Assert.Equal(["changed", "swapped"], rows.Select(row => Encoding.UTF8.GetString(row.Key.Span)));
+        Assert.Equal(DatabaseCatalog.DatabaseCount, changes.UnlistedDatabases.Count());
+    }
+
+    private static RedisEndpoint GetEndpoint(int port) => new(new Uri($"redis://127.0.0.1:{port}"), null);
+
+    private Task<CliResult> ExportAsync(params string[] options) => ExportToAsync($"127.0.0.1:{Target}", options);
+
+    private Task<CliResult> ExportToAsync(string address, params string[] options) => KvStoreCli.RunAsync(
+        ["export", "--node", _source.GetUrl("leader"), "--to", address, .. options], [], _interrupt.Token);
+}

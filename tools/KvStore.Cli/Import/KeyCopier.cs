@@ -1,0 +1,159 @@
+using KvStore.Cli.Infrastructure;
+using KvStore.Rdb;
+using KvStore.Resp;
+
+namespace KvStore.Cli.Import;
+
+/// <summary>
+/// What an import and an export do to their target: write keys, verify them, and keep the list of what it lacks. The
+/// methods block, and take the source's database numbers.
+/// </summary>
+/// <param name="context">Receives progress messages on standard error.</param>
+/// <param name="cancellationToken">Aborts the work between two batches.</param>
+internal sealed class KeyCopier(
+    ImportTarget target, DatabaseMap databases, CliContext context, CancellationToken cancellationToken) : IDisposable
+{
+    private readonly KeyBatches _batches = new(target, source => databases.ToTarget(source)!.Value, cancellationToken);
+    private readonly List<ReportItem> _missing = [];
+    private readonly List<ReportItem> _skipped = [];
+    private long _copiedCount;
+    private long _verifiedCount;
+
+    /// <summary>Returns those of a database's keys that the source does not have.</summary>
+    public delegate IEnumerable<ReadOnlyMemory<byte>> AbsenceTest(int database, ReadOnlyMemory<byte>[] names);
+
+    public bool IsCopied(int database) => databases.ToTarget(database) is not null;
+
+    /// <summary>Writes keys as part of the initial copy, with progress.</summary>
+    public void Copy(IEnumerable<RdbKey> keys, Func<long> getTotal)
+    {
+        using var progress = new ProgressReporter(context, count => $"{count:N0} keys copied", getTotal);
+        Write(keys, progress);
+        _copiedCount += progress.Count;
+    }
+
+    /// <summary>Writes keys. Rejected keys are ignored here; <see cref="Verify"/> reports them.</summary>
+    public void Write(IEnumerable<RdbKey> keys, ProgressReporter? progress = null) => _batches.ForEach(
+        keys.Where(key => IsCopied(key.Database) && key.Problem is null),
+        (connection, batch) => KeyWriter.Write(connection, batch),
+        progress);
+
+    /// <summary>Deletes keys, of which only the names and databases count.</summary>
+    public void Delete(IEnumerable<RdbKey> keys) => _batches.ForEach(
+        keys.Where(key => IsCopied(key.Database)),
+        (connection, batch) => connection.Send(batch.ConvertAll(key => RespClient.Command("DEL", key.Name))));
+
+    /// <summary>Compares keys with the target, and rewrites those that differ.</summary>
+    public void Verify(IEnumerable<RdbKey> keys, KeyVerifier.Reread reread, Func<long> getTotal)
+    {
+        using var progress = new ProgressReporter(context, count => $"{count:N0} keys verified", getTotal);
+        var verifier = new KeyVerifier(reread);
+        _batches.ForEach(SkipEmpty(keys.Where(key => IsCopied(key.Database))), verifier.Verify, progress);
+        _missing.AddRange(verifier.Missing);
+        _verifiedCount += progress.Count;
+    }
+
+    /// <summary>Returns a key that differs in the target, or null. One without a value must not exist there.</summary>
+    public RdbKey? FindDifferent(IEnumerable<RdbKey> keys)
+    {
+        RdbKey? found = null;
+        _batches.ForEach(keys.Where(key => IsCopied(key.Database)), (connection, batch) =>
+        {
+            var deleted = batch.FindAll(key => key.Value is null);
+            var replies = connection.Send(deleted.ConvertAll(key => RespClient.Command("EXISTS", key.Name)));
+            var different = KeyComparison.FindDifferent(connection, batch.FindAll(key => key.Value is not null))
+                .Concat(deleted.Where((_, i) => replies[i] is not { Kind: ReplyKind.Integer, Number: 0 }));
+            Interlocked.CompareExchange(ref found, different.FirstOrDefault(), comparand: null);
+        });
+        return found;
+    }
+
+    /// <summary>Lazily finds the keys that only the target has, as keys without a value.</summary>
+    /// <param name="isSearched">Receives a database, and its number of keys in a shard of the target.</param>
+    public IEnumerable<RdbKey> FindExtraKeys(Func<int, long, bool> isSearched, AbsenceTest findAbsent)
+    {
+        foreach (var shard in target.Shards)
+        {
+            using var leader = shard.ConnectToLeader();
+            foreach (var (database, keyCount) in KeyReader.ReadDatabaseSizes(leader))
+            {
+                if (databases.ToSource(database) is not { } source || !isSearched(source, keyCount))
+                {
+                    continue;
+                }
+
+                leader.Select(database);
+                foreach (var page in KeyReader.ScanNames(leader))
+                {
+                    foreach (var name in findAbsent(source, Array.FindAll(page, IsData)))
+                    {
+                        yield return RdbKey.FromName(source, name);
+                    }
+                }
+            }
+        }
+
+        static bool IsData(ReadOnlyMemory<byte> name) => !ExactlyOnceWriter.IsMarker(name);
+    }
+
+    /// <summary>Loads function libraries into every shard of the target, in place of those with their names.</summary>
+    /// <returns>The names of the libraries that were loaded, and the target's errors for the others.</returns>
+    public (List<string> Names, List<string> Errors) LoadFunctionLibraries(IEnumerable<ReadOnlyMemory<byte>> sources)
+    {
+        var replies = SendToAll([.. sources.Select(source => RespClient.Command("FUNCTION LOAD REPLACE", source))])
+            .ToLookup(reply => reply.Kind == ReplyKind.Error, reply => reply.ToText());
+        return ([.. replies[false].Distinct()], [.. replies[true].Select(error => $"a function library: {error}")]);
+    }
+
+    public void DeleteFunctionLibraries(IEnumerable<string> names) =>
+        SendToAll([.. names.Select(name => RespClient.Command($"FUNCTION DELETE {name}"))]);
+
+    /// <summary>Describes the databases that have keys and are not copied.</summary>
+    public IEnumerable<ReportItem> DescribeOmittedDatabases(SortedDictionary<int, long> sizes) =>
+        sizes.Where(size => !IsCopied(size.Key)).Select(size => databases.DescribeOmitted(size.Key, size.Value));
+
+    public void ReportOmittedDatabases(SortedDictionary<int, long> sizes) =>
+        (databases.IsSourceChosen ? _skipped : _missing).AddRange(DescribeOmittedDatabases(sizes));
+
+    /// <summary>Adds something other than a key to what the target lacks.</summary>
+    public void ReportMissing(params IEnumerable<string> reasons) =>
+        _missing.AddRange(reasons.Select(reason => new ReportItem(Database: null, reason)));
+
+    /// <param name="extraKeys">The result of <see cref="FindExtraKeys"/>.</param>
+    public CopyReport CreateReport(IEnumerable<RdbKey> extraKeys) => new(
+        _copiedCount,
+        _verifiedCount,
+        _missing,
+        _skipped,
+        [.. extraKeys.Select(
+            key => ReportItem.ForKey(databases.ToTarget(key.Database)!.Value, key.Name, "not in the source"))]);
+
+    public void Dispose() => _batches.Dispose();
+
+    private List<Reply> SendToAll(List<ReadOnlyMemory<byte>[]> commands)
+    {
+        var replies = new List<Reply>();
+        foreach (var shard in commands is [] ? [] : target.Shards)
+        {
+            using var connection = new TargetConnection(shard, cancellationToken);
+            replies.AddRange(connection.Send(commands));
+        }
+
+        return replies;
+    }
+
+    private IEnumerable<RdbKey> SkipEmpty(IEnumerable<RdbKey> keys)
+    {
+        foreach (var key in keys)
+        {
+            if (key.IsEmpty)
+            {
+                _skipped.Add(ReportItem.ForKey(key, key.Problem!));
+            }
+            else
+            {
+                yield return key;
+            }
+        }
+    }
+}

@@ -14,7 +14,7 @@ internal static class KnownDifferences
         // The result is random.
         "RANDOMKEY",
         // These expose the server's internal representation.
-        "OBJECT|ENCODING", "OBJECT|REFCOUNT", "OBJECT|IDLETIME", "MEMORY|USAGE", "DUMP", "RESTORE",
+        "OBJECT|ENCODING", "OBJECT|REFCOUNT", "OBJECT|IDLETIME", "MEMORY|USAGE", "DUMP", "RESTORE", "RESTORE-ASKING",
         // Redis uses this command internally.
         "XIDMPRECORD",
         // Help texts are worded differently.

@@ -26,4 +26,31 @@ public sealed class RedisClusterTests(RedisCluster redis) : IClassFixture<RedisC
         Assert.Equal("$1 c", await first.Primary.ExecuteAsync("HGET {c}imported f"));
         Assert.Equal("$1 a", await second.Primary.ExecuteAsync("HGET {a}imported f"));
     }
+
+    [Fact]
+    public async Task A_master_migrates_a_key_to_a_cluster_without_shards()
+    {
+        await using var target = await TestCluster.StartAsync(new() { Size = 1 });
+        await redis.ExecuteAsync(0, "SET {b}unsharded 1");
+
+        var reply = await redis.ExecuteAsync(0, $"MIGRATE 127.0.0.1 {target.Leader.RedisPort} {{b}}unsharded 0 30000");
+
+        Assert.Equal("+OK", reply);
+        Assert.Equal("$1 1", await target.Leader.ExecuteAsync("GET {b}unsharded"));
+    }
+
+    [Fact]
+    public async Task A_master_migrates_a_key_only_to_the_shard_that_owns_its_slot()
+    {
+        await using TestShard first = new("shard1"), second = new("shard2");
+        await TestShard.StartAllAsync(first, second);
+        await redis.ExecuteAsync(0, "SET {b}sharded 1");
+
+        Assert.Contains($"MOVED 3300 {first.RedisAddress}", await MigrateAsync(second));
+        Assert.Equal("+OK", await MigrateAsync(first));
+        Assert.Equal("$1 1", await first.Primary.ExecuteAsync("GET {b}sharded"));
+
+        Task<string> MigrateAsync(TestShard shard) =>
+            redis.ExecuteAsync(0, $"MIGRATE 127.0.0.1 {shard.Primary.RedisPort} {{b}}sharded 0 30000");
+    }
 }

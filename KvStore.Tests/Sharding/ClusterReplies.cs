@@ -45,6 +45,7 @@ internal static class ClusterReplies
         CLUSTER GETKEYSINSLOT x 1 → -ERR value is not an integer or out of range
         GET a; SET c 1; MGET a {a}1 → -MOVED 15495 @3 -MOVED 7365 @2 -MOVED 15495 @3
         MEMORY USAGE a; OBJECT ENCODING a; XREAD STREAMS a 0 → -MOVED 15495 @3 -MOVED 15495 @3 -MOVED 15495 @3
+        RESTORE-ASKING a 0 x; RESTORE-ASKING {b}r 0 x → -MOVED 15495 @3 -ERR DUMP payload version or checksum…
         BLPOP a 0; ZUNION 1 a; WATCH a → -MOVED 15495 @3 -MOVED 15495 @3 -MOVED 15495 @3
         MGET b f; MGET a b; RENAME b a; WATCH b f → {{{CrossSlot}}} {{{CrossSlot}}} {{{CrossSlot}}} {{{CrossSlot}}}
         MULTI; SET b 1; SET f 1; EXEC; EXEC → +OK +QUEUED +QUEUED {{{CrossSlot}}} -ERR EXEC without MULTI

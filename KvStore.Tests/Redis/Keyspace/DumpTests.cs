@@ -34,6 +34,10 @@ public sealed class DumpTests
             RESTORE c 0 x FOO → -ERR syntax error
             RESTORE c 0 x IDLETIME -1 → -ERR Invalid IDLETIME value, must be >= 0
             RESTORE c 0 x FREQ 256 → -ERR Invalid FREQ value, must be >= 0 and <= 255
+            EVAL "return redis.call('RESTORE-ASKING', 'd', 50000, redis.call('DUMP', 'a'))" 0 → +OK
+            GET d → $1 1
+            TTL d → :50
+            RESTORE-ASKING d 0 x → -BUSYKEY Target key name already exists.
             """
         },
     };

@@ -113,6 +113,8 @@ public static class KeyspaceEventTables
             EVAL "redis.call('RESTORE', 'r', 0, redis.call('DUMP', 'l'), 'REPLACE')" 0
                 → new r, restore r, overwritten r, type_changed r
             EVAL "redis.call('RESTORE', 'r', 1, redis.call('DUMP', 'l'), 'REPLACE', 'ABSTTL')" 0 → del r
+            EVAL "redis.call('RESTORE-ASKING', 'r', 0, redis.call('DUMP', 'b'))" 0 → new r, restore r
+            DEL r → del r
             SORT l →
             SORT l STORE b → overwritten b, type_changed b, sortstore b
             SORT l STORE b → overwritten b, sortstore b

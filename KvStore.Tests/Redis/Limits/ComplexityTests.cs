@@ -20,7 +20,8 @@ public sealed class ComplexityTests(SizedStores stores) : IClassFixture<SizedSto
 
     // Redis documents these as linear in the size of a whole collection or of the keyspace, whatever their arguments.
     private const string LinearCommands =
-        "copy dump hgetall hkeys hvals keys restore smembers sort sort_ro sunion sunionstore zunion zunionstore";
+        "copy dump hgetall hkeys hvals keys restore restore-asking smembers sort sort_ro sunion sunionstore zunion "
+        + "zunionstore";
 
     // These read one key at most, and either always fail or need a connection.
     private const string TrivialCommands =

@@ -17,12 +17,18 @@ internal static class DumpCommands
     public static DataCommand[] All { get; } =
     [
         new("dump", arity: 2, ReadOnly, AclCategories.Keyspace, KeySpec.One(KeyAccess.Read), Dump),
-        new("restore", arity: -4, Write | DenyOom, AclCategories.Keyspace | AclCategories.Dangerous,
+        DeclareRestore("restore"),
+
+        // MIGRATE sends this from a Redis Cluster. No slot is ever half moved here, so there is nothing to ask for.
+        DeclareRestore("restore-asking"),
+    ];
+
+    private static DataCommand DeclareRestore(string name) =>
+        new(name, arity: -4, Write | DenyOom, AclCategories.Keyspace | AclCategories.Dangerous,
             KeySpec.One(KeyAccess.Write), Restore)
         {
             TakesPayload = true,
-        },
-    ];
+        };
 
     /// <summary><c>DUMP key</c></summary>
     private static Reply Dump(Transaction txn, Arguments request)

@@ -15,7 +15,7 @@ public static class UnsupportedCommands
         "replicaof" or "slaveof" or "failover" =>
             "the nodes elect the leader; use 'kvstore transfer-leader' to choose one",
         "shutdown" => "stop the node's process instead",
-        "asking" or "restore-asking" or "trimslots" => "no slot is ever split between two shards",
+        "asking" or "trimslots" => "no slot is ever split between two shards",
         "debug" or "pfdebug" or "pfselftest" => "it exists only to test Redis itself",
         "migrate" => "use 'kvstore export' to copy all keys, or DUMP and RESTORE to copy one",
         _ => null,

@@ -1,6 +1,9 @@
 namespace KvStore.SystemTests.Comparison;
 
-/// <summary>The <c>compare</c> command: runs a <see cref="ServerComparison"/> on new seeds for a given time.</summary>
+/// <summary>
+/// The <c>compare</c> command: runs the <see cref="CommandInfoComparison"/>, and then a <see cref="ServerComparison"/>
+/// on new seeds for a given time.
+/// </summary>
 internal static class CompareCommand
 {
     public const string Arguments = "[MINUTES [FIRST SEED]]";
@@ -18,10 +21,12 @@ internal static class CompareCommand
         }
 
         await using var server = await RedisServer.StartAsync(Prerequisites.RedisServer);
+        var descriptionDifferences = await CommandInfoComparison.CompareAsync(server.Port);
+        descriptionDifferences.ForEach(Console.WriteLine);
         using var comparison = new ServerComparison(server.Port);
         var watch = Stopwatch.StartNew();
         var seed = firstSeed;
-        var differences = 0;
+        var differences = descriptionDifferences.Count;
         var reportedAtMinutes = 0.0;
         for (; watch.Elapsed.TotalMinutes < minutes; seed++)
         {

@@ -16,6 +16,7 @@ public sealed class ReplyTableTests
     [MemberData(nameof(DumpTests.ReplyTables), MemberType = typeof(DumpTests))]
     [MemberData(nameof(ElementOrderTests.ReplyTables), MemberType = typeof(ElementOrderTests))]
     [MemberData(nameof(HyperLogLogTests.ReplyTables), MemberType = typeof(HyperLogLogTests))]
+    [MemberData(nameof(IntrospectionTests.ReplyTables), MemberType = typeof(IntrospectionTests))]
     [MemberData(nameof(NewerCommandTests.ReplyTables), MemberType = typeof(NewerCommandTests))]
     [MemberData(nameof(RepeatedOptionTests.ReplyTables), MemberType = typeof(RepeatedOptionTests))]
     [MemberData(

@@ -17,4 +17,14 @@ public sealed class ServerComparisonTests
 
         Assert.True(differences.Count == 0, string.Join('\n', differences)); // Assert.Empty would truncate them.
     }
+
+    [Fact]
+    public async Task Every_command_is_described_as_in_Redis()
+    {
+        await using var server = await RedisServer.StartAsync(Prerequisites.RedisServer);
+
+        var differences = await CommandInfoComparison.CompareAsync(server.Port);
+
+        Assert.True(differences.Count == 0, string.Join('\n', differences));
+    }
 }

@@ -1,6 +1,7 @@
 using KvStore.Node.Redis;
 using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
+using AclCategories = KvStore.Commands.AclCategories;
 
 namespace KvStore.Tests.Sharding;
 
@@ -48,6 +49,61 @@ public sealed class ShardReaderTests
         await database.StringSetAsync("b", "1");
         var value = await Eventually.SucceedsAsync(() => database.StringGetAsync("b", CommandFlags.DemandReplica));
         Assert.Equal("1", value.ToString());
+    }
+
+    [Fact]
+    public async Task A_command_works_on_every_endpoint_to_which_its_tips_send_it()
+    {
+        await using var shard = CreateShard("shard1");
+        await TestShard.StartAllAsync(shard);
+        using var primary = await shard.Primary.ConnectRedisAsync();
+        using var reader = await RedisClient.ConnectAsync(shard.ReaderPort);
+        await Eventually.IsTrueAsync("the reader to serve", async () => await reader.ExecuteAsync("GET b") == "$-1");
+        var arguments = new Dictionary<string, string>
+        {
+            ["acl|deluser"] = "ana",
+            ["acl|setuser"] = "ana",
+            ["client|setinfo"] = "lib-name test",
+            ["client|setname"] = "test",
+            ["config|set"] = "maxmemory 1gb",
+            ["function|delete"] = "none",
+            ["function|load"] = "\"#!lua name=l\nredis.register_function('f', function() return 1 end)\"",
+            ["function|restore"] = "x",
+            ["keys"] = "*",
+            ["latency|history"] = "command",
+            ["script|exists"] = "x",
+            ["script|load"] = "\"return 1\"",
+            ["wait"] = "0 0",
+            ["waitaof"] = "0 0 0",
+        };
+        var commands = BuiltInCommands.Table.All
+            .Select(CommandDescription.Of)
+            .SelectMany(command => command.Subcommands.Prepend(command))
+            .Where(command => CommandTips.Find(command.Name).Any(tip => tip.StartsWith("request_policy:all_")));
+        var failures = new SortedSet<string>();
+
+        foreach (var command in commands)
+        {
+            // A client that reads from replicas also sends them the reads that are for all shards.
+            var request = $"{command.Name.Replace('|', ' ')} {arguments.GetValueOrDefault(command.Name)}".TrimEnd();
+            var reachesReader = CommandTips.Find(command.Name).Contains("request_policy:all_nodes")
+                || command.Categories.HasFlag(AclCategories.Read);
+            foreach (var client in reachesReader ? [reader, primary] : new[] { primary })
+            {
+                if (await client.ExecuteAsync(request) is ['-', .. var error])
+                {
+                    failures.Add($"{command.Name} {error.Split(' ')[0]}");
+                }
+            }
+        }
+
+        // On Redis these fail too: there is no configuration file, no such library or payload, and no running script.
+        string[] expected =
+        [
+            "config|rewrite ERR", "function|delete ERR", "function|kill NOTBUSY", "function|restore ERR",
+            "script|kill NOTBUSY",
+        ];
+        Assert.Equal(string.Join(", ", expected), string.Join(", ", failures));
     }
 
     [Fact]

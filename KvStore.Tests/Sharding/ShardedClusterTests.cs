@@ -1,4 +1,5 @@
 using System.Net;
+using System.Text.RegularExpressions;
 using KvStore.Client;
 using KvStore.Node.Sharding;
 using KvStore.Resp;
@@ -241,12 +242,14 @@ public sealed class ShardedClusterTests(ThreeShards shards) : IClassFixture<Thre
     }
 
     // The values are Redis 8.8's. With RESP3, the cluster client of redis-py fails without the categories.
-    // Jedis needs the three lists after them, which may be empty.
+    // Jedis needs the three lists after them.
     [Theory]
     [InlineData("get", ":1 :1 :1 *3 +@read +@string +@fast")]
     [InlineData("spublish", ":1 :1 :1 *2 +@pubsub +@fast")]
     [InlineData("ssubscribe", ":1 :-1 :1 *2 +@pubsub +@slow")]
     [InlineData("sunsubscribe", ":1 :-1 :1 *2 +@pubsub +@slow")]
     public async Task COMMAND_has_the_positions_to_route_by_and_the_categories(string command, string expected) =>
-        Assert.EndsWith($"{expected} *0 *0 *0", await First.Primary.ExecuteAsync($"COMMAND INFO {command}"));
+        Assert.Matches(
+            $@"{Regex.Escape(expected)} \*0 \*1 \*6 \$5 flags .* limit :0 \*0\z",
+            await First.Primary.ExecuteAsync($"COMMAND INFO {command}"));
 }

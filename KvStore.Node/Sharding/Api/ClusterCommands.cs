@@ -35,8 +35,8 @@ internal static class ClusterCommands
 
     public static Command[] All { get; } =
     [
-        new ConnectionCommand("readonly", arity: -1, Common | Fast, AclCategories.Connection, AcceptReadMode),
-        new ConnectionCommand("readwrite", arity: -1, Common | Fast, AclCategories.Connection, AcceptReadMode),
+        new ConnectionCommand("readonly", arity: 1, Common | Fast, AclCategories.Connection, AcceptReadMode),
+        new ConnectionCommand("readwrite", arity: 1, Common | Fast, AclCategories.Connection, AcceptReadMode),
         new AsyncCommand("cluster", arity: -1, Common, AclCategories.None,
         [
             Declare("info", arity: 2, (router, _, _) => Reply.Verbatim(FormatInfo(router))),
@@ -74,7 +74,7 @@ internal static class ClusterCommands
     private static Reply AcceptReadMode(RedisConnection connection, Arguments request)
     {
         _ = GetRouter(connection);
-        return request.Count == 1 ? Reply.Ok : Reply.Error(CommandException.DescribeWrongArity(request));
+        return Reply.Ok;
     }
 
     private static Reply HandleOther(RedisConnection connection, Arguments request)

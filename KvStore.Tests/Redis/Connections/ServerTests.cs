@@ -48,7 +48,7 @@ public sealed class ServerTests(FlushableCluster cluster)
     [InlineData("CLIENT KILL FOO x", "-ERR syntax error")]
     [InlineData("COMMAND GETKEYS MSET a 1 b 2", "*2 $1 a $1 b")]
     [InlineData(
-        "COMMAND GETKEYSANDFLAGS LMOVE a b LEFT LEFT", "*2 *2 $1 a *3 +RW +access +update *2 $1 b *2 +OW +update")]
+        "COMMAND GETKEYSANDFLAGS LMOVE a b LEFT LEFT", "*2 *2 $1 a *3 +RW +access +delete *2 $1 b *2 +RW +insert")]
     [InlineData("SLOWLOG HELP", "*4 +SLOWLOG <subcommand> [<arg> ...]. Subcommands are: +GET [<count>] +LEN +RESET")]
     [InlineData("COMMAND GETKEYS MSETEX 2 a 1 b 2 EX 9", "*2 $1 a $1 b")]
     [InlineData("WAITAOF 1 0 0", "*2 :1 :0")]

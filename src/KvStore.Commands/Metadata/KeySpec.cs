@@ -38,18 +38,25 @@ public sealed record KeySpec
     /// <summary>Whether <see cref="First"/>, <see cref="Last"/> and <see cref="Step"/> can miss keys.</summary>
     public bool IsMovable => IsCounted || HasFinder;
 
-    // The argument before the first key is the number of keys.
-    private bool IsCounted { get; init; }
+    /// <summary>Whether the argument before <see cref="First"/> is the number of keys.</summary>
+    public bool IsCounted { get; private init; }
 
-    // The access to the first key, the second and so on. The last element applies to all remaining keys.
-    private KeyAccess[] Accesses { get; init; } = [];
+    /// <summary>
+    /// The access to the key at <see cref="First"/>, to the next and so on. The last element applies to all remaining
+    /// keys. Empty if no key has a fixed position, or if the options decide the access.
+    /// </summary>
+    public IReadOnlyList<KeyAccess> Accesses { get; private init; } = [];
+
+    /// <summary>The access to the keys that a <see cref="KeyFinder"/> contributes.</summary>
+    public KeyAccess FinderAccess { get; private init; }
+
+    /// <summary>The position that was given to <see cref="AndCounted"/>; null if there is none.</summary>
+    public int? FinderCountIndex { get; private init; }
 
     // Replaces Accesses for a command whose options decide the access.
     private Func<Arguments, KeyAccess>? GetAccess { get; init; }
 
     private KeyFinder? Finder { get; init; }
-
-    private KeyAccess FinderAccess { get; init; }
 
     /// <summary>Specifies a single key.</summary>
     public static KeySpec One(KeyAccess access, int index = 1) => Range(index, index, access);
@@ -80,7 +87,7 @@ public sealed record KeySpec
 
     /// <summary>Adds keys that follow a <c>numkeys</c> argument at <paramref name="countIndex"/>.</summary>
     public KeySpec AndCounted(int countIndex, KeyAccess access) =>
-        And(request => GetCountedKeys(request, countIndex, step: 1), access);
+        And(request => GetCountedKeys(request, countIndex, step: 1), access) with { FinderCountIndex = countIndex };
 
     /// <summary>Returns the last fixed position that can hold a key in a request of the given length.</summary>
     public int GetLastPosition(int argumentCount) =>
@@ -97,7 +104,7 @@ public sealed record KeySpec
     public IEnumerable<(ReadOnlyMemory<byte> Key, KeyAccess Access)> GetKeysWithAccess(Arguments request)
     {
         var keys = GetPositionalKeys(request)
-            .Select((key, i) => (key, GetAccess?.Invoke(request) ?? Accesses[Math.Min(i, Accesses.Length - 1)]));
+            .Select((key, i) => (key, GetAccess?.Invoke(request) ?? Accesses[Math.Min(i, Accesses.Count - 1)]));
         return Finder is null ? keys : keys.Concat(Finder(request).Select(key => (key, FinderAccess)));
     }
 

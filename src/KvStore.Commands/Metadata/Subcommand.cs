@@ -24,6 +24,9 @@ public record Subcommand(string Name, int Arity, AclCategories Categories, strin
     /// <summary>Like <see cref="CommandFlags.NoMulti"/>, for one subcommand.</summary>
     public bool IsNoMulti { get; init; }
 
+    /// <summary>Whether the subcommand works. Any other is declared only so that ACL rules can name it.</summary>
+    public virtual bool IsImplemented => true;
+
     /// <summary>Creates the error for a request that names no known subcommand.</summary>
     public static CommandException Unknown(Arguments request) =>
         new($"ERR unknown subcommand '{request.GetExcerpt(1)}'. Try {request.GetString(0).ToUpperInvariant()} HELP.");
@@ -61,4 +64,7 @@ public sealed record Subcommand<THandler> : Subcommand
 
     /// <summary>The handler, or null if the subcommand is not implemented.</summary>
     public THandler? Handler { get; }
+
+    /// <inheritdoc/>
+    public override bool IsImplemented => Handler is not null;
 }

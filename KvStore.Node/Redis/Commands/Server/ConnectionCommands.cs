@@ -13,7 +13,7 @@ internal static class ConnectionCommands
     public static Command[] All { get; } =
     [
         new PingCommand("ping", arity: -1, Fast | AllowedWhileSubscribed | Sentinel, AclCategories.Connection),
-        new DataCommand("echo", arity: 2, Fast, AclCategories.Connection, KeySpec.None,
+        new DataCommand("echo", arity: 2, Loading | Stale | Fast, AclCategories.Connection, KeySpec.None,
             (_, request) => request[1].ToArray()),
         new AsyncCommand(
             "hello", arity: -1, BeforeAuth | Sentinel | NoMulti, AclCategories.Connection, KeySpec.None, HelloAsync),

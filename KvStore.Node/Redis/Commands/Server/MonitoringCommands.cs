@@ -23,10 +23,10 @@ internal static class MonitoringCommands
         // Apart from HISTOGRAM, these reply as Redis does when its latency monitor is disabled.
         new ConnectionCommand("latency", arity: -2, NoScript | Loading | Stale, AclCategories.None,
         [
-            new("doctor", arity: -2, AclCategories.Admin, "DOCTOR", LatencyDoctor),
+            new("doctor", arity: 2, AclCategories.Admin, "DOCTOR", LatencyDoctor),
             new("histogram", arity: -2, AclCategories.Admin, "HISTOGRAM [<command> ...]", GetLatencyHistograms),
-            new("history", arity: -2, AclCategories.Admin, "HISTORY", (_, _) => Array.Empty<Reply>()),
-            new("latest", arity: -2, AclCategories.Admin, "LATEST", (_, _) => Array.Empty<Reply>()),
+            new("history", arity: 3, AclCategories.Admin, "HISTORY <event>", (_, _) => Array.Empty<Reply>()),
+            new("latest", arity: 2, AclCategories.Admin, "LATEST", (_, _) => Array.Empty<Reply>()),
             new("reset", arity: -2, AclCategories.Admin, "RESET", (_, _) => 0),
             new("graph", AclCategories.Admin),
         ]),

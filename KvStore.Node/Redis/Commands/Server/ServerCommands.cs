@@ -13,9 +13,9 @@ internal static class ServerCommands
         new KeyspaceCommand("info", arity: -1, Loading | Stale | Sentinel, AclCategories.Dangerous, Info),
         new DataCommand("time", arity: 1, Loading | Stale | Fast, AclCategories.None, KeySpec.None, Time),
         new DataCommand("lastsave", arity: 1, Loading | Stale | Fast, AclCategories.Admin, KeySpec.None, LastSave),
-        new ConnectionCommand("module", arity: -2, NoScript | Loading | Stale, AclCategories.None,
+        new ConnectionCommand("module", arity: -2, NoScript, AclCategories.None,
         [
-            new("list", arity: -2, AclCategories.Admin, "LIST", (_, _) => Array.Empty<Reply>()),
+            new("list", arity: 2, AclCategories.Admin, "LIST", (_, _) => Array.Empty<Reply>()),
             new("load", AclCategories.Admin),
             new("loadex", AclCategories.Admin),
             new("unload", AclCategories.Admin),

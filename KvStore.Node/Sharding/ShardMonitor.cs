@@ -9,7 +9,7 @@ namespace KvStore.Node.Sharding;
 /// <summary>
 /// Polls the primary endpoints of all shards, and tells the <see cref="ShardRouter"/> of addresses that lead to the
 /// wrong place. On the leader, it also gives a new shard its map, and keeps the hints in that map up to date. A shard
-/// that is down changes nothing.
+/// that is down is reported to clients, but keeps its slots.
 /// </summary>
 /// <param name="getShard">Polls a primary endpoint, like <see cref="ShardClient.GetShardAsync"/>.</param>
 internal sealed partial class ShardMonitor(
@@ -28,6 +28,9 @@ internal sealed partial class ShardMonitor(
 
     // A shard calls after each of its checks, which can wait for a poll to time out.
     private static readonly TimeSpan CallLifetime = 3 * PollInterval;
+
+    // Clients may drop a failed shard until they next ask, so a failover must not count. Redis's default is the same.
+    private static readonly TimeSpan FailureTimeout = TimeSpan.FromSeconds(15);
 
     private readonly HashSet<string> _compared = []; // The shards whose slots have agreed with this node's map.
 
@@ -106,10 +109,16 @@ internal sealed partial class ShardMonitor(
     private bool IsJoining(ShardPoll poll) =>
         poll is { Error: null, Map: not { IsConfirmed: true } } && router.IsMember(poll.Address.Name);
 
+    // As in Redis, a node never reports itself as failed.
+    private bool HasFailed(ShardPoll poll) => poll.Address.Name != context.Shard
+        && poll.UnreachableSince is { } since
+        && time.GetElapsedTime(since) >= FailureTimeout;
+
     private async Task CheckAsync(CancellationToken stoppingToken)
     {
         _polls = await Task.WhenAll(router.Addresses.Select(address => PollAsync(address, stoppingToken)));
         context.Peers = _polls.ToDictionary(poll => poll.Address.Name, poll => poll.Info?.ClusterId);
+        router.FailedShards = _polls.Where(HasFailed).Select(poll => poll.Address.Name).ToHashSet();
         var members = Array.FindAll(
             _polls,
             poll => router.IsMember(poll.Address.Name) || router.Map?.FindMember(poll.Address.Name) is null);
@@ -221,7 +230,13 @@ internal sealed partial class ShardMonitor(
         }
         catch (Exception e) when (e is NodeException or OperationCanceledException or FormatException)
         {
-            return previous with { Error = e.Message, IsUnsharded = false };
+            var isUnreachable = e is NodeException { IsTransient: true } or OperationCanceledException;
+            return previous with
+            {
+                Error = e.Message,
+                IsUnsharded = false,
+                UnreachableSince = isUnreachable ? previous.UnreachableSince ?? time.GetTimestamp() : null,
+            };
         }
     }
 

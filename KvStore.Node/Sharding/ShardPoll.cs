@@ -15,4 +15,8 @@ internal sealed record ShardPoll(ShardAddress Address, ShardInfo? Info, string? 
 
     /// <summary>What that map meant for this shard when it came.</summary>
     public ShardRelation Relation { get; init; }
+
+    /// <summary>The timestamp of the first of the consecutive polls that have not reached the shard; or null.</summary>
+    /// <remarks>A shard that refuses a poll, as for a wrong secret, is reached, and may serve its clients.</remarks>
+    public long? UnreachableSince { get; init; }
 }

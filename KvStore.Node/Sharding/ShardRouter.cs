@@ -81,6 +81,14 @@ internal sealed class ShardRouter(
         }
     }
 
+    /// <summary>The other shards that have been unreachable for longer than a failover takes.</summary>
+    /// <remarks>Their clients are still redirected to them, because this is only one node's view.</remarks>
+    public IReadOnlySet<string> FailedShards
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    } = new HashSet<string>();
+
     /// <summary>Why this shard serves no keys, and what to change; null if it serves them.</summary>
     public string? Problem => FindProblem(Map);
 

@@ -10,7 +10,7 @@ namespace KvStore.Node.Sharding;
 
 /// <summary>
 /// The commands of Redis Cluster. Each shard appears as a master at its primary endpoint, with its reader endpoint as
-/// the only replica, so a failure changes nothing that a client can see. Without shards they all fail, which is how
+/// the only replica, so a failover changes nothing that a client can see. Without shards they all fail, which is how
 /// clients tell.
 /// </summary>
 internal static class ClusterCommands
@@ -94,7 +94,7 @@ internal static class ClusterCommands
     private static string GetId(ShardRouter router, string shard) =>
         Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{router.Map?.Id} {shard}"))[..NodeIdBytes]);
 
-    // A shard that is down is listed like any other: its clients have nothing to do but to connect again.
+    // A shard that has failed keeps its slots: its clients have nothing to do but to connect again.
     private static List<ListedShard> GetShards(ShardRouter router)
     {
         List<ListedShard> shards =
@@ -104,10 +104,11 @@ internal static class ClusterCommands
                let ranges = isServed ? router.Map!.GetRanges(shard.Name) : []
                where ranges.Count > 0 || shard.Name == router.Options.Name
                let master = new ListedNode(GetId(router, shard.Name), shard.Host, shard.Port)
-               select new ListedShard(shard, [master], ranges, shard.Name == router.Options.Name),
+               let hasFailed = router.FailedShards.Contains(shard.Name)
+               select new ListedShard(shard, [master], ranges, shard.Name == router.Options.Name, hasFailed),
         ];
         var addresses = shards.ConvertAll(shard => shard.Address);
-        foreach (var (address, nodes, _, _) in shards)
+        foreach (var (address, nodes, _, _, _) in shards)
         {
             if (router.Readers.Find(address.Name, addresses) is { } reader)
             {
@@ -128,14 +129,16 @@ internal static class ClusterCommands
     private static string FormatInfo(ShardRouter router)
     {
         var shards = GetShards(router);
-        var slotCount = shards.SelectMany(shard => shard.Ranges).Sum(range => range.Count);
+        var slotCount = shards.Sum(shard => shard.SlotCount);
+        var failedCount = shards.Where(shard => shard.HasFailed).Sum(shard => shard.SlotCount);
         string[] lines =
         [
+            // The state is this shard's. Clients that saw another's failure here would stop using the healthy shards.
             $"cluster_state:{(router.Problem is null ? "ok" : "fail")}",
             $"cluster_slots_assigned:{slotCount}",
-            $"cluster_slots_ok:{slotCount}",
+            $"cluster_slots_ok:{slotCount - failedCount}",
             "cluster_slots_pfail:0",
-            "cluster_slots_fail:0",
+            $"cluster_slots_fail:{failedCount}",
             $"cluster_known_nodes:{shards.Sum(shard => shard.Nodes.Count)}",
             $"cluster_size:{shards.Count(shard => shard.Ranges.Count > 0)}",
             $"cluster_current_epoch:{shards.Max(shard => shard.Epoch)}",
@@ -157,17 +160,22 @@ internal static class ClusterCommands
     // The shards talk to each other over HTTP, so that port stands for the cluster bus.
     private static string Format(ListedShard shard, ListedNode node, string ownId)
     {
-        var role = node == shard.Master ? "master -" : $"slave {shard.Master.Id}";
+        var failure = shard.HasFailed ? ",fail" : "";
+        var role = node == shard.Master ? $"master{failure} -" : $"slave{failure} {shard.Master.Id}";
+        var link = shard.HasFailed ? "disconnected" : "connected";
         var slots = node == shard.Master ? string.Concat(shard.Ranges.Select(range => $" {range}")) : "";
         return $"{node.Id} {node.Host}:{node.Port}@{shard.Address.PeerUrl.Port} {(node.Id == ownId ? "myself," : "")}"
-            + $"{role} 0 0 {shard.Epoch} connected{slots}";
+            + $"{role} 0 0 {shard.Epoch} {link}{slots}";
     }
 
+    // This reply has no flags, so Redis leaves a failed replica out. A reader endpoint fails with its shard's leader.
     private static Reply ListSlots(ShardRouter router) => Reply.Array(
         from shard in GetShards(router)
         from range in shard.Ranges
         orderby range.First
-        let nodes = shard.Nodes.Select(node => (Reply)new Reply[] { node.Host, node.Port, node.Id, Reply.Map() })
+        let nodes = shard.Nodes
+            .Where(node => node == shard.Master || !shard.HasFailed)
+            .Select(node => (Reply)new Reply[] { node.Host, node.Port, node.Id, Reply.Map() })
         select Reply.Array(new Reply[] { range.First, range.Last }.Concat(nodes)));
 
     private static Reply ListShards(ShardRouter router) => Reply.Array(
@@ -180,7 +188,7 @@ internal static class ClusterCommands
             "endpoint", node.Host,
             "role", node == shard.Master ? "master" : "replica",
             "replication-offset", 0,
-            "health", "online"))
+            "health", shard.HasFailed ? "fail" : "online"))
         select Reply.Map("slots", slots.ToArray(), "nodes", nodes.ToArray()));
 
     private static Reply ListReplicas(ShardRouter router, RedisConnection connection, Arguments request)
@@ -234,9 +242,12 @@ internal static class ClusterCommands
 
     private sealed record ListedNode(string Id, string Host, int Port);
 
-    private sealed record ListedShard(ShardAddress Address, List<ListedNode> Nodes, List<SlotRange> Ranges, bool IsSelf)
+    private sealed record ListedShard(
+        ShardAddress Address, List<ListedNode> Nodes, List<SlotRange> Ranges, bool IsSelf, bool HasFailed)
     {
         public ListedNode Master => Nodes[0];
+
+        public int SlotCount => Ranges.Sum(range => range.Count);
 
         public long Epoch => Ranges.Count == 0 ? 0 : Ranges.Max(range => range.Epoch);
     }

@@ -1,3 +1,4 @@
+using System.Net;
 using Google.Protobuf;
 using KvStore.Client;
 using KvStore.Node.Configuration;
@@ -59,6 +60,38 @@ public sealed class ShardScenarioTests
                 MapBase64 = answer.ToBytes().ToByteArray(),
             })
             : throw new NodeException("No answer.");
+    }
+
+    [Theory]
+    [InlineData(null, true)]
+    [InlineData(HttpStatusCode.ServiceUnavailable, true)]
+    [InlineData(HttpStatusCode.Unauthorized, false)]
+    public void Only_a_shard_that_stays_unreachable_has_failed(HttpStatusCode? status, bool hasFailed)
+    {
+        var variables = new Dictionary<string, string> { ["SHARD"] = "shard1", ["SHARDS"] = Shards };
+        var options = ShardOptions.Read(new SettingsReader(variables.GetValueOrDefault))!;
+        var router = new ShardRouter(options, _leader.Replica.Store, _leader.Loop, _leader.Throttle, _tasks);
+        var answers = false;
+        using var monitor = new ShardMonitor(router, new(_leader), _leader, PollAsync, _tasks, _leader.Log);
+        _tasks.Schedule(TimeSpan.Zero, () => _ = monitor.RunAsync(CancellationToken.None));
+
+        // Two slow failovers do not add up.
+        for (var i = 0; i < 2; i++)
+        {
+            _cluster.Wait(12);
+            Assert.Empty(router.FailedShards);
+            answers = true;
+            _cluster.Wait(3);
+            answers = false;
+        }
+
+        _cluster.Wait(20);
+
+        Assert.Equal(hasFailed ? ["shard2"] : [], router.FailedShards);
+
+        Task<ShardInfo> PollAsync(Uri url, CancellationToken cancellationToken) => answers && url.Host == "shard2"
+            ? Task.FromResult(new ShardInfo(url.Host, "other", "map", [], _leader.Peers, "", url, 0, 0, null, []))
+            : throw new NodeException("No answer.") { StatusCode = status };
     }
 
     [Fact]

@@ -32,6 +32,7 @@ internal static class ReplicaServices
         services.AddSingleton(provider => new DirectorySize(options.DataDirectory, GetTime(provider)));
         services.AddSingleton(_ => new Volume(options.DataDirectory));
         services.AddSingleton<NodeMetrics>();
+        services.AddSingleton<IdleTimes>();
 
         services.AddSingleton(provider => new PeerDirectory(options.NodeId, options.Addresses, GetTime(provider)));
         services.AddSingleton<PeerNetwork>();
@@ -103,6 +104,7 @@ internal static class ReplicaServices
         Replica CreateReplica(ReplicaOptions replicaOptions, NodeStore store, StoreHealth health)
         {
             store.State.DefaultKeyspaceEvents = options.KeyspaceEvents;
+            store.State.IdleTimes = provider.GetRequiredService<IdleTimes>();
             return new Replica(
                 replicaOptions, store, health, network, threads, GetTime(provider), Random.Shared, logger, alarms);
         }

@@ -321,6 +321,7 @@ internal static class MessageCodec
             Id = request.Id,
             Kind = (int)request.Kind,
             Accesses = { request.Accesses },
+            IdleTimeReport = { request.IdleTimeReport ?? [] },
         },
         ReadIndexResponse response => new ReadIndexResponseFields
         {
@@ -350,6 +351,7 @@ internal static class MessageCodec
             StoreId = fields.Sender.StoreId,
             CommitIndex = fields.Sender.CommitIndex,
             Accesses = fields.Accesses,
+            IdleTimeReport = fields.IdleTimeReport.Count > 0 ? fields.IdleTimeReport : null,
         };
 
     private static ReadIndexResponse FromProtobuf(ReadIndexResponseFields fields) => new(fields.Id)

@@ -34,6 +34,7 @@ public sealed class MessageCodecTests
         new PreVote(new LogPosition(2, 9), 11),
         new Rejected("No.", IsStaleStore: true),
         new ReadIndexRequest(42, ReadIndexKind.SafeTime) { Accesses = [1, ulong.MaxValue] },
+        new ReadIndexRequest(42, ReadIndexKind.Lease) { IdleTimeReport = [1, ulong.MaxValue] },
         new ReadIndexRequest(42, ReadIndexKind.Scripts) { Scripts = [new("ab", [1, 2], IsEvictable: false)] },
         new ReadIndexResponse(42) { IsRefused = true, TimeUs = 1_760_000_000_000_000, LastIndex = 9, SafeTimeMs = 7 },
     ];

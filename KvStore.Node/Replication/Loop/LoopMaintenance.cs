@@ -5,15 +5,17 @@ namespace KvStore.Node.Replication;
 
 /// <summary>
 /// The periodic work beside the replication loop. It sweeps expired keys, which reads the disk and therefore runs on
-/// the thread pool. It also makes room in the cache for RocksDB, and samples the followers' lag for the metrics.
+/// the thread pool. It also makes room in the cache for RocksDB, updates the keys' idle times, and samples the
+/// followers' lag for the metrics.
 /// </summary>
-internal sealed class LoopMaintenance(Replica replica, LoopThread thread, ClientPause pause, TimeProvider time)
-    : IDisposable
+internal sealed class LoopMaintenance(
+    Replica replica, LoopThread thread, ClientPause pause, IdleTimes idleTimes, TimeProvider time) : IDisposable
 {
     private static readonly TimeSpan SweepInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan BacklogSweepInterval = TimeSpan.FromMilliseconds(10);
 
     private readonly CancellationTokenSource _stopping = new();
+    private readonly IdleTimeUpdater _idleTimeUpdater = new(idleTimes, replica.Store.State, replica.ReadIndexes);
     private Task _running = Task.CompletedTask;
     private volatile IReadOnlyList<(string Id, long Entries, Func<TimeSpan> Age)> _followerLags = [];
 
@@ -53,6 +55,7 @@ internal sealed class LoopMaintenance(Replica replica, LoopThread thread, Client
                 if (!hasMoreExpired || round % (SweepInterval.Ticks / BacklogSweepInterval.Ticks) == 0)
                 {
                     replica.Store.State.FitCacheToEngine(); // It visits every file.
+                    _idleTimeUpdater.Update(replica.Status);
                 }
 
                 if (replica.Status.IsLeader || _followerLags.Count > 0)

@@ -80,12 +80,16 @@ internal sealed class ReadIndexClient(
     /// <param name="scripts">For <see cref="ReadIndexKind.Scripts"/>. Too many fail at once, on this thread.</param>
     /// <param name="sendsNow">Whether this thread may send the request, which saves a switch to the loop.</param>
     /// <param name="clientCount">The number of clients that wait for <paramref name="complete"/>.</param>
+    /// <param name="idleTimeReport">
+    /// Is repeated until the leader responds. Another may follow only after <paramref name="complete"/>.
+    /// </param>
     public void Request(
         ReadIndexKind kind,
         Action<ReadOutcome, ReadIndex?> complete,
         IReadOnlyList<SharedScript>? scripts = null,
         bool sendsNow = false,
-        int clientCount = 1)
+        int clientCount = 1,
+        IReadOnlyList<ulong>? idleTimeReport = null)
     {
         var pipeline = _pipelines[(int)kind];
         var scriptBytes = scripts?.Sum(static script => (long)script.Source.Length) ?? 0;
@@ -110,6 +114,7 @@ internal sealed class ReadIndexClient(
             pipeline.Open.Scripts.AddRange(scripts ?? []);
             pipeline.Open.ScriptBytes += scriptBytes;
             pipeline.Open.ClientCount += clientCount;
+            pipeline.Open.IdleTimeReport ??= idleTimeReport;
 
             // Otherwise the request follows a response, further clients or the target's deadline.
             mustWake = !pipeline.IsAwaitingResponse && pipeline.DueAt <= clock.Elapsed;
@@ -263,6 +268,8 @@ internal sealed class ReadIndexClient(
             ClusterId = clusterId,
             Term = _term,
             Accesses = Accesses.Drain(),
+            IdleTimeReport = pipeline.Sent
+                .Find(static sent => sent is { Response: null, IdleTimeReport: not null })?.IdleTimeReport,
             Scripts = hasScripts
                 ? [.. pipeline.Sent.Where(sent => sent.Response is null).SelectMany(sent => sent.Scripts)]
                 : [],
@@ -357,6 +364,8 @@ internal sealed class ReadIndexClient(
         public List<SharedScript> Scripts { get; } = [];
 
         public long ScriptBytes { get; set; }
+
+        public IReadOnlyList<ulong>? IdleTimeReport { get; set; }
 
         public int ClientCount { get; set; }
 

@@ -1,3 +1,5 @@
+using System.Text.Json.Serialization;
+
 namespace KvStore.Node.Replication;
 
 /// <summary>What the leader does before it answers a request for a read index. The numbers are on the wire.</summary>
@@ -25,6 +27,10 @@ internal sealed record ReadIndexRequest(long Id, ReadIndexKind Kind) : Message
 {
     /// <summary>The keys that reads have used since the previous request, for eviction.</summary>
     public IReadOnlyList<ulong> Accesses { get; init; } = [];
+
+    /// <summary>The follower's <c>IdleTimes.TakeReport</c>, or null. Earlier releases ignore it.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IReadOnlyList<ulong>? IdleTimeReport { get; init; }
 
     /// <summary>The scripts that clients of the reader endpoint have cached on the follower.</summary>
     public IReadOnlyList<SharedScript> Scripts { get; init; } = [];

@@ -62,7 +62,7 @@ internal sealed class ReadIndexServer(
 
         var nowMs = ticket.NowUs / 1_000;
         raftNode.ExpediteReplication(follower);
-        state.RecordAccesses(request.Accesses, nowMs);
+        RecordUses(request, nowMs);
         network.Send(from, CreateResponse(request, ticket.NowUs, _raft.LastIndex, safeTimeMs: nowMs));
         network.SendBuffered();
         return true;
@@ -71,7 +71,7 @@ internal sealed class ReadIndexServer(
     /// <summary>Handles a request of any node, this one included. There is no response once the term is over.</summary>
     public void Answer(string from, ReadIndexRequest request, Action<ReadIndexResponse> respond)
     {
-        state.RecordAccesses(request.Accesses, clock.NowMs);
+        RecordUses(request, clock.NowMs);
         switch (request.Kind)
         {
             case ReadIndexKind.SafeTime:
@@ -105,6 +105,12 @@ internal sealed class ReadIndexServer(
                 respond(request.Refuse());
             }
         }
+    }
+
+    private void RecordUses(ReadIndexRequest request, long nowMs)
+    {
+        state.RecordAccesses(request.Accesses, nowMs);
+        state.IdleTimes?.AddReport(request.IdleTimeReport ?? []);
     }
 
     private bool IsLeaderFor(ReadIndexRequest request) =>

@@ -25,7 +25,7 @@ public sealed class ComplexityTests(SizedStores stores) : IClassFixture<SizedSto
 
     // These read one key at most, and either always fail or need a connection.
     private const string TrivialCommands =
-        "lastsave move object|freq object|idletime publish spublish traceparent wait waitaof";
+        "lastsave move object|freq publish spublish traceparent wait waitaof";
 
     // Requests that find their rows by key. @mid is the number of the middle element, and @name is its name.
     private const string RequestsByKey = """
@@ -42,7 +42,7 @@ public sealed class ComplexityTests(SizedStores stores) : IClassFixture<SizedSto
         KEYS e00050*; FLUSHALL; FLUSHDB; SWAPDB 0 1
         OBJECT ENCODING hash; OBJECT ENCODING set; OBJECT ENCODING list; OBJECT ENCODING zset; OBJECT REFCOUNT set
         MEMORY USAGE hash; MEMORY USAGE zset; MEMORY USAGE stream; MEMORY STATS; MEMORY DOCTOR
-        MEMORY PURGE; MEMORY MALLOC-STATS
+        MEMORY PURGE; MEMORY MALLOC-STATS; OBJECT IDLETIME hash
 
         HGET hash @name; HMGET hash @name other; HEXISTS hash @name; HSTRLEN hash @name; HLEN hash; HSCAN hash 0
         HSET hash @name v; HMSET hash @name v; HSETNX hash new v; HDEL hash @name; HDEL hash e000000

@@ -48,13 +48,14 @@ internal static class DumpCommands
         var key = request[1];
         var payload = request[3];
 
-        // IDLETIME and FREQ are validated but ignored, because keys are never evicted.
+        // IDLETIME and FREQ are validated but ignored, because uses of keys are not stored with them.
         var options = request.ParseOptions(4, "REPLACE", "ABSTTL", "IDLETIME 1", "FREQ 1");
         options.GetInteger("IDLETIME", "ERR Invalid IDLETIME value, must be >= 0", min: 0);
         CommandException.ThrowIf(
             options.GetInteger("FREQ") is < 0 or > 255, "ERR Invalid FREQ value, must be >= 0 and <= 255");
         CommandException.ThrowIf(
-            !options.Has("REPLACE") && txn.Read(key.Span).Value is not null, "BUSYKEY Target key name already exists.");
+            !options.Has("REPLACE") && txn.ReadForUpdate(key.Span).Value is not null,
+            "BUSYKEY Target key name already exists.");
         var ttlMs = request.GetInteger(2);
         CommandException.ThrowIf(ttlMs < 0, "ERR Invalid TTL value, must be >= 0");
         CommandException.ThrowIf(!RdbPayload.HasValidChecksum(payload.Span), CommandException.BadPayload);

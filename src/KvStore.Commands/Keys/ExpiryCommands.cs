@@ -47,7 +47,7 @@ internal static class ExpiryCommands
     /// <summary><c>PERSIST key</c></summary>
     private static Reply Persist(Transaction txn, Arguments request)
     {
-        if (txn.Read(request[1].Span) is not { Value: not null, ExpiresAtMs: > 0 } stored)
+        if (txn.ReadForUpdate(request[1].Span) is not { Value: not null, ExpiresAtMs: > 0 } stored)
         {
             return 0;
         }
@@ -81,7 +81,7 @@ internal static class ExpiryCommands
     {
         var conditions = ParseConditions(request);
         var expiresAtMs = format.Parse(txn, request, 2, minValue: long.MinValue / format.UnitMs);
-        var stored = txn.Read(request[1].Span);
+        var stored = txn.ReadForUpdate(request[1].Span);
         if (stored.Value is null)
         {
             return 0;

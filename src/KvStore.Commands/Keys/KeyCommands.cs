@@ -101,7 +101,7 @@ internal static class KeyCommands
         }
 
         txn.Select(target);
-        var old = txn.Read(destination.Span);
+        var old = txn.ReadForUpdate(destination.Span);
         var isCopied = options.Has("REPLACE") || old.Value is null;
         if (isCopied)
         {
@@ -123,14 +123,14 @@ internal static class KeyCommands
         var target = DatabaseCommands.ToDatabase(request.GetInteger(2));
         CommandException.ThrowIf(target == selected, SameKey);
 
-        var stored = txn.Read(key.Span);
+        var stored = txn.ReadForUpdate(key.Span);
         if (stored.Value is null)
         {
             return 0;
         }
 
         txn.Select(target);
-        if (txn.Read(key.Span).Value is not null)
+        if (txn.ReadForUpdate(key.Span).Value is not null)
         {
             txn.Select(selected);
             return 0;
@@ -152,9 +152,9 @@ internal static class KeyCommands
     {
         var source = request[1];
         var destination = request[2];
-        var stored = txn.Read(source.Span);
+        var stored = txn.ReadForUpdate(source.Span);
         CommandException.ThrowIf(stored.Value is null, "ERR no such key");
-        var old = txn.Read(destination.Span);
+        var old = txn.ReadForUpdate(destination.Span);
         if (source.Span.SequenceEqual(destination.Span) || (!replace && old.Value is not null))
         {
             return replace ? Reply.Ok : 0;

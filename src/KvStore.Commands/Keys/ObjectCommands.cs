@@ -21,9 +21,8 @@ internal static class ObjectCommands
         [
             new("encoding", arity: 3, AclCategories.Read, "ENCODING <key>", ObjectEncoding),
             new("freq", arity: 3, AclCategories.Read, "FREQ <key>", ObjectFrequency),
-            new("idletime", arity: 3, AclCategories.Read, "IDLETIME <key>",
-                IfKeyExists(Reply.Error("ERR idle time is not tracked"))),
-            new("refcount", arity: 3, AclCategories.Read, "REFCOUNT <key>", IfKeyExists(1)),
+            new("idletime", arity: 3, AclCategories.Read, "IDLETIME <key>", ObjectIdleTime),
+            new("refcount", arity: 3, AclCategories.Read, "REFCOUNT <key>", ObjectReferenceCount),
         ]),
     ];
 
@@ -63,9 +62,22 @@ internal static class ObjectCommands
             : Reply.Error("ERR Only the leader counts how often keys are used. Ask the primary endpoint.");
     }
 
-    // Neither idle times nor references are tracked, so every existing key gets the same reply.
-    private static DataHandler IfKeyExists(Reply reply) =>
-        (txn, request) => txn.Read(request[2].Span).Value is null ? Reply.Null : reply;
+    /// <summary><c>OBJECT IDLETIME key</c>. The result is a lower bound; see <see cref="IdleTimes"/>.</summary>
+    private static Reply ObjectIdleTime(Transaction txn, Arguments request)
+    {
+        if (txn.Read(request[2].Span).Value is null)
+        {
+            return Reply.Null;
+        }
+
+        return txn.GetEvictionGroup().Policy.IsLfu
+            ? Reply.Error("ERR An LFU maxmemory policy is selected, idle time not tracked.")
+            : txn.GetIdleSeconds(request[2].Span);
+    }
+
+    /// <summary><c>OBJECT REFCOUNT key</c>. Keys never share a value.</summary>
+    private static Reply ObjectReferenceCount(Transaction txn, Arguments request) =>
+        txn.Read(request[2].Span).Value is null ? Reply.Null : 1;
 
     private static string GetCollectionEncoding(Transaction txn, ReadOnlyMemory<byte> key, DataType type)
     {

@@ -31,7 +31,7 @@ internal static class ConditionalStringCommands
         {
             var condition = ValueCondition.FromOption(request, 2)
                 ?? throw new CommandException("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
-            var stored = txn.Read(request[1].Span);
+            var stored = txn.ReadForUpdate(request[1].Span);
             CommandException.ThrowIf(
                 stored.Value is not null && !stored.IsString,
                 "ERR Key should be of string type if conditions are specified");
@@ -80,6 +80,6 @@ internal static class ConditionalStringCommands
 
         return 1;
 
-        bool Exists(ReadOnlyMemory<byte> key) => txn.Read(key.Span).Value is not null;
+        bool Exists(ReadOnlyMemory<byte> key) => txn.ReadForUpdate(key.Span).Value is not null;
     }
 }

@@ -76,7 +76,7 @@ internal struct SetOptions
             return txn.Read(key, DataType.String);
         }
 
-        return _onlyIfAbsent || _onlyIfExists || KeepsTtl ? txn.Read(key) : default;
+        return _onlyIfAbsent || _onlyIfExists || KeepsTtl ? txn.ReadForUpdate(key) : default;
     }
 
     /// <summary>Whether <c>NX</c>, <c>XX</c> and the value condition all permit the write.</summary>

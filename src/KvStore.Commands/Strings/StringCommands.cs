@@ -128,7 +128,7 @@ internal static class StringCommands
         txn.ExpectKeys(request, step: 2);
         for (var i = 1; i < request.Count; i += 2)
         {
-            if (txn.Read(request[i].Span).Value is not null)
+            if (txn.ReadForUpdate(request[i].Span).Value is not null)
             {
                 return 0;
             }

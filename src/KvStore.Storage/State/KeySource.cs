@@ -56,6 +56,9 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     /// <inheritdoc cref="StateMachine.Accesses"/>
     internal AccessTable? Accesses => state.Accesses;
 
+    /// <inheritdoc cref="StateMachine.IdleTimes"/>
+    internal IdleTimes? IdleTimes => state.IdleTimes;
+
     /// <summary>An object that is replaced with the cache, as when the log is truncated.</summary>
     public object Generation => Cache.Identity;
 

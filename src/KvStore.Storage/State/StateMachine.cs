@@ -163,6 +163,9 @@ public sealed class StateMachine
         }
     }
 
+    /// <summary>Where transactions record which keys they use; null if every key is to count as in use.</summary>
+    public IdleTimes? IdleTimes { get; set; }
+
     /// <summary>The keys that clients have used lately; null unless <see cref="TrackAccesses"/>. Thread-safe.</summary>
     internal AccessTable? Accesses { get; private set; }
 

@@ -539,6 +539,7 @@ public sealed class Transaction(KeySource source)
             Notify(KeyspaceEventFlags.New, "new", key);
         }
 
+        this.ResetIdleTime(key.Span);
         AddWrite(new StateRow(StoredKey.Encode(Namespace, key), version, value, expiresAtMs, type));
     }
 

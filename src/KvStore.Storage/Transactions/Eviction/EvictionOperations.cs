@@ -23,12 +23,13 @@ public static class EvictionOperations
     }
 
     /// <summary>
-    /// Reads a key like <see cref="Transaction.Read"/>, for a command that uses its value. That counts for LRU and LFU.
+    /// Reads a key like <see cref="Transaction.Read"/>, for a command that uses its value. That counts for LRU and LFU,
+    /// and ends the key's idle time.
     /// </summary>
     public static ReadResult Use(this Transaction txn, ReadOnlySpan<byte> key)
     {
         var row = txn.Read(key);
-        if (TracksAccesses(txn) && txn.Caller?.IsNoTouch != true)
+        if (txn.Caller?.IsNoTouch != true)
         {
             txn.Touch(key, exists: row.Value is not null);
         }
@@ -36,10 +37,15 @@ public static class EvictionOperations
         return row;
     }
 
-    /// <summary>Records a use of a key in this node's memory, if its database's policy needs that.</summary>
+    /// <summary>Records a use of a key in this node's memory, for its idle time and for eviction.</summary>
     /// <param name="exists">Under LFU a miss counts too, so that a popular key starts with credit.</param>
     public static void Touch(this Transaction txn, ReadOnlySpan<byte> key, bool exists = true)
     {
+        if (exists)
+        {
+            txn.ResetIdleTime(key);
+        }
+
         // A run that has missed the cache is repeated.
         if (TracksAccesses(txn)
             && txn.GetEvictionGroup().Policy is { TracksAccesses: true } policy

@@ -36,11 +36,12 @@ internal sealed class RelayHandover(RedisServer server)
         }
     }
 
-    // A blocked client has no other command in flight, and is handed over before its next one. A disconnected client
-    // never learns that its message was published.
+    // A blocked or exporting client has no other command in flight, and is handed over before its next one. A
+    // disconnected client never learns that its message was published.
     private static bool MayPublish(RedisConnection connection) => connection is
     {
-        Relay.HasFinishedCommands: false, BlockedCommand: null, Disconnected.IsCancellationRequested: false,
+        Relay.HasFinishedCommands: false, BlockedCommand: null, IsExporting: false,
+        Disconnected.IsCancellationRequested: false,
     };
 
     private async Task RunAsync()

@@ -135,10 +135,14 @@ internal sealed class Applier(
 
     // Applying bulk writes takes fsyncs. On a slow disk they would lengthen every round trip in which a leader probes
     // its quorum, or in which its successor catches up.
-    private bool AreWritesWaitingForFollowers() => raft.Status is { Role: Role.Leader } leader
-        && (leader.IsTransferringLeadership
-            || leader.Followers.Count(follower => follower is { IsProbed: true, IsVoter: true })
-                < leader.Quorums.Commit);
+    private bool AreWritesWaitingForFollowers()
+    {
+        var leader = raft.Status;
+        var connected = leader.Followers.Where(follower => follower is { IsVoter: true, Peer.IsConnected: true });
+        return leader.IsTransferringLeadership
+            || (connected.Any(follower => !follower.IsProbed)
+                && connected.Count(follower => follower.IsProbed) < leader.Quorums.Commit);
+    }
 
     private void EndApply()
     {

@@ -70,7 +70,8 @@ public sealed class ExportTests(RedisCluster redisCluster) : IClassFixture<Redis
     [InlineData("valkey", ExpireField)]
     public async Task A_server_follows_the_cluster(string server, string write)
     {
-        await using var target = await RedisServer.StartAsync(GetProgram(server));
+        await using var target = await RedisServer.StartAsync(GetProgram(server), "--databases", "32");
+        await RunAsync(target.Port, "SELECT 20", "SET unrelated 1");
         await RunAsync(Port, "SET flushed 1");
         using var interrupt = new CancellationTokenSource();
         var export = KvStoreCli.RunAsync(
@@ -81,10 +82,12 @@ public sealed class ExportTests(RedisCluster redisCluster) : IClassFixture<Redis
         await RunAsync(Port, ["FLUSHALL", .. Writes, write, $"XADD {{big}}stream 5000 f {new string('x', 9 << 20)}"]);
         await RunAsync(Port, "XGROUP CREATE {big}stream g 0", "XREADGROUP GROUP g c COUNT 9 STREAMS {big}stream >");
         await RunAsync(Port, "XDEL {big}stream 1 5 2000");
+        await RunAsync(Port, server == "8.8" ? "XNACK {big}stream g FAIL IDS 1 7" : "PING");
         await interrupt.CancelAsync();
 
         (await export).AssertSuccess();
         await AssertEqualAsync(target, "XINFO GROUPS {big}stream");
+        Assert.Equal(["+OK", ":1"], await RunAsync(target.Port, "SELECT 20", "DBSIZE"));
     }
 
     [Fact]

@@ -1,3 +1,4 @@
+using KvStore.Cli.Import;
 using KvStore.SystemTests.Comparison;
 using KvStore.Tests.Cli;
 
@@ -181,6 +182,34 @@ public sealed class ImportTests(FlushableCluster cluster)
             await cluster.Nodes.StartNodeAsync("leader");
             await cluster.Nodes.WaitUntilHealthyAsync();
         }
+    }
+
+    [Theory]
+    [InlineData(3, 3)]
+    [InlineData(0, 0)]
+    public async Task Only_a_write_to_the_imported_database_fails_the_verification(int written, int exitCode)
+    {
+        await using var server =
+            await RedisServer.StartAsync(Prerequisites.RedisServer, "--repl-diskless-sync-delay", "0");
+        await FlushClusterAsync();
+        using var writer = new RespClient(new RedisEndpoint(new Uri(GetAddress(server.Port)), null));
+        writer.Select(3);
+        writer.ExecuteOrThrow("SET", "k", "v");
+        writer.Select(written);
+        var leader = new RedisEndpoint(new Uri(GetAddress(cluster.GetRedisPort("leader"))), null);
+        var writeCount = 0;
+        await using var target = new InterceptingTarget(leader, (command, _) =>
+        {
+            if (command[0] == "DUMP" && Interlocked.Increment(ref writeCount) == 1)
+            {
+                writer.ExecuteOrThrow("SET", "late", "1");
+            }
+        });
+
+        var result = await KvStoreCli.RunAsync(
+            "import", $"{GetAddress(server.Port)}/3", "--to", $"{target.Endpoint}", "--once");
+
+        result.AssertExitCode(exitCode);
     }
 
     [Fact]

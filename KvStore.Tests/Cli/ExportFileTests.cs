@@ -1,6 +1,8 @@
 using KvStore.Cli.Export;
 using KvStore.Cli.Import;
 using KvStore.Rdb;
+using KvStore.Storage;
+using Microsoft.Extensions.DependencyInjection;
 using static KvStore.Tests.Cli.ExportSamples;
 
 namespace KvStore.Tests.Cli;
@@ -164,6 +166,37 @@ public sealed class ExportFileTests : IAsyncLifetime, IDisposable
 
         Assert.Equal(9_000_001, keys[0].Value!.Elements[0].Name.Length);
         Assert.Equal(12, RdbPayload.GetVersion(keys[1].Payload!.Value.Span));
+    }
+
+    [Fact]
+    public async Task A_follower_with_linearizable_reads_exports_the_latest_write()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new() { Size = 2, Settings = { ["FOLLOWER_READS"] = "linearizable" } });
+        await RunAsync(cluster.Leader.RedisPort, "SET k v");
+        using var client = Connect(cluster.Followers[0].RedisPort);
+
+        Assert.Single(await Task.Run(() => new ExportReply(client, "FORMAT redis-7.0").ReadKeys().ToList()));
+    }
+
+    [Fact]
+    public async Task Changed_keys_are_found_between_runs_of_deleted_ones()
+    {
+        var names = Enumerable.Range(100, 300).Select(number => $"k{number}").ToList();
+        await RunAsync(Port, [.. names.Select(name => $"SET {name} 1")]);
+        var index = await _cluster.GetLastIndexAsync();
+        var changed = names.Where((_, i) => i % 7 is 0 or 1).ToList();
+        var deleted = names.Where((_, i) => i % 7 is 2 or 3 or 5).ToList();
+        await RunAsync(Port, [.. changed.Select(name => $"INCR {name}"), .. deleted.Select(name => $"DEL {name}")]);
+        var lastIndex = await _cluster.GetLastIndexAsync();
+        var state = _cluster.Leader.Services.GetRequiredService<NodeStore>().State;
+        await Eventually.IsTrueAsync("the apply", () => Task.FromResult(state.AppliedIndex >= lastIndex));
+        using var client = Connect(Port);
+
+        var reply = await Task.Run(() => new ExportReply(client, $"AFTER {index}"));
+
+        Assert.Equal(deleted, reply.Header.DeletedKeys.Select(key => Encoding.UTF8.GetString(key.Key.Span)));
+        Assert.Equal(changed, reply.ReadKeys().Select(key => Encoding.UTF8.GetString(key.Name.Span)));
     }
 
     [Fact]

@@ -121,6 +121,44 @@ public sealed class ExportToServerTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task A_target_that_evicts_what_has_been_verified_is_incomplete()
+    {
+        await RunAsync(Source, [.. Enumerable.Range(0, 40).Select(key => $"SETRANGE k{key} 100000 x")]);
+        await RunAsync(Target, "CONFIG SET maxmemory 2mb maxmemory-policy allkeys-random");
+
+        var result = await ExportAsync("--once");
+
+        Assert.Contains("in which it evicted keys", result.AssertExitCode(3).Output, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_rejection_is_reported_at_once_and_an_empty_cluster_replaces_nothing()
+    {
+        await RunAsync(Target, "ACL SETUSER weak on >pw ~* +@all -restore", "SET own 1");
+        var address = $"weak:pw@127.0.0.1:{Target}";
+
+        (await ExportToAsync(address, "--replace")).AssertError(1, "has no keys to copy");
+        await RunAsync(Source, "SET k v");
+        var result = (await ExportToAsync(address, "--replace", "--once")).AssertExitCode(3);
+
+        Assert.Contains("Warning: The target has rejected 'k': NOPERM", result.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_library_replaces_one_of_another_name_that_has_the_same_function()
+    {
+        await RunAsync(Target, Load("old"));
+        await RunAsync(Source, Load("new"));
+
+        (await ExportAsync("--once", "--replace")).AssertSuccess();
+
+        Assert.Equal(["$3 new"], await RunAsync(Target, "FCALL f 0"));
+
+        static string Load(string name) =>
+            $"FUNCTION LOAD \"#!lua name={name}\nredis.register_function('f', function() return '{name}' end)\"";
+    }
+
+    [Fact]
     public async Task Without_the_log_the_rows_tell_what_has_changed()
     {
         await RunAsync(Source, "MSET unchanged 1 changed 1", "SELECT 1", "SET swapped 1");

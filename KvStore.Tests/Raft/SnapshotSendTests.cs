@@ -37,7 +37,7 @@ public sealed class SnapshotSendTests
     /// <summary>Seed 975017: resuming saved two chunks, and the quorum then waited 8 s for the later entries.</summary>
     [Theory]
     [InlineData(240, true)]
-    [InlineData(260, false)] // The chunks have 250 MiB.
+    [InlineData(248, false)] // The received chunks have 246 MiB.
     public void A_transfer_starts_over_if_the_log_has_grown_by_more_than_was_sent(int logMebibytes, bool isResumed)
     {
         var (transfer, peer) = CreateSender(runSeconds: 10, outageSeconds: 1, logMebibytes << 20);
@@ -86,7 +86,8 @@ public sealed class SnapshotSendTests
         int runSeconds, int outageSeconds, int laterLogBytes = 1)
     {
         var options = new RaftOptions { NodeId = "a", Nodes = ["a", "b"] };
-        var bounds = new LogBounds(FirstIndex: 1, LastIndex: 2, AppliedIndex: 2, TimeMs: 0, [(1, 1), (2, laterLogBytes)]);
+        var bounds = new LogBounds(
+            FirstIndex: 1, LastIndex: 2, AppliedIndex: 2, TimeMs: 0, [(1, 1), (2, laterLogBytes)]);
         var state = new RaftState(options, "store", new HardState(), bounds, new Random(1));
         state.Roster.Update();
         state.Now = TimeSpan.FromSeconds(runSeconds + outageSeconds);

@@ -126,7 +126,7 @@ public sealed class ShardToolTests : IAsyncLifetime, IDisposable
         Forward("XGROUP CREATE {a}x g 0 MKSTREAM");
         Forward("MSET {a}3 6 {a}4 7", "SORT f STORE {a}3 BY store ALPHA", "SELECT 1", "COPY f {a}4 DB 0 REPLACE");
 
-        Assert.Equal(3, forwarder.SkippedCount);
+        Assert.Equal(7 + 2, forwarder.WriteCount); // RENAME and SORT count again when a shard refuses them.
         Assert.Equal("*1 $1 b", await _first.Primary.ExecuteAsync("KEYS *"));
         Assert.Equal("*2 $1 a $4 {a}x", await _second.Primary.ExecuteAsync("KEYS *"));
         Forward("FLUSHALL");

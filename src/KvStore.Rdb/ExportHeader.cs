@@ -3,16 +3,18 @@ using KvStore.Storage;
 
 namespace KvStore.Rdb;
 
-/// <summary>Describes the file of an <see cref="RdbExport"/>. It starts the reply to the command <c>EXPORT</c>.</summary>
+/// <summary>Describes the file of an <see cref="RdbExport"/>. It starts the reply to <c>EXPORT</c>.</summary>
 /// <param name="Index">The log index whose values the file has.</param>
 /// <param name="KeyCount">The number of keys, if the file has all; otherwise 0.</param>
 /// <param name="Slots">The slots that the shard owned at that index; null without shards.</param>
 public sealed record ExportHeader(long Index, RdbFormat Format, long KeyCount, SlotSet? Slots)
 {
+    private const int ItemCount = 8;
+
     /// <summary>The index after which the next changes start; see <see cref="ChangedKeys.Index"/>.</summary>
     public long ResumeIndex { get; init; } = Index;
 
-    /// <summary>Whether the file has the function libraries. One with changes lacks them if they are unchanged.</summary>
+    /// <summary>Whether the file has the function libraries. It lacks them if none has changed.</summary>
     public bool HasFunctions { get; init; } = true;
 
     /// <inheritdoc cref="ChangedKeys.UnlistedDatabases"/>
@@ -39,20 +41,19 @@ public sealed record ExportHeader(long Index, RdbFormat Format, long KeyCount, S
     /// <exception cref="RdbException">The reply is no header, or names an unknown format.</exception>
     public static ExportHeader Parse(Reply reply)
     {
-        if (reply.Items is not [var index, var name, var keyCount, var slots, var resumeIndex, var hasFunctions,
-                { Items: { } unlisted }, { Items: { } deleted }, ..]
-            || RdbFormat.Find(name.ToText()) is not { } format)
+        if (reply.Items is not { Length: >= ItemCount } items || RdbFormat.Find(items[1].ToText()) is not { } format)
         {
             throw new RdbException("The node's export is in an unknown format. Use the tool of the node's release");
         }
 
-        var slotSet = slots.Kind == ReplyKind.Null ? null : SlotSet.Parse(slots.ToText());
-        return new(index.Number, format, keyCount.Number, slotSet)
+        var slots = items[3].Kind == ReplyKind.Null ? null : SlotSet.Parse(items[3].ToText());
+        var deleted = (items[7].Items ?? []).Chunk(2);
+        return new(Index: items[0].Number, format, KeyCount: items[2].Number, slots)
         {
-            ResumeIndex = resumeIndex.Number,
-            HasFunctions = hasFunctions.Number != 0,
-            UnlistedDatabases = [.. unlisted.Select(database => (int)database.Number)],
-            DeletedKeys = [.. deleted.Chunk(2).Select(pair => new DatabaseKey((int)pair[0].Number, pair[1].Text))],
+            ResumeIndex = items[4].Number,
+            HasFunctions = items[5].Number != 0,
+            UnlistedDatabases = [.. (items[6].Items ?? []).Select(database => (int)database.Number)],
+            DeletedKeys = [.. deleted.Select(pair => new DatabaseKey((int)pair[0].Number, pair[1].Text))],
         };
     }
 

@@ -41,7 +41,7 @@ public sealed class RdbExport
     /// <summary>Prepares a file with all data, which takes a pass over the keys.</summary>
     /// <param name="format">Null for the oldest of Redis's formats that holds all keys.</param>
     /// <exception cref="RdbException">The format cannot hold some keys. The message names them.</exception>
-    public static RdbExport OfAll(StateView view, RdbFormat? format, CancellationToken cancellationToken)
+    public static RdbExport OfAll(StateView view, RdbFormat? format)
     {
         var export = new RdbExport(view, database => view.Rows(database), hasFunctions: true);
         var features = RdbFeatures.None;
@@ -51,10 +51,9 @@ public sealed class RdbExport
         {
             foreach (var row in view.Rows(database, withStrings: false))
             {
-                cancellationToken.ThrowIfCancellationRequested();
                 export._counts[database].Keys++;
                 export._counts[database].Expiring += row.ExpiresAtMs == 0 ? 0 : 1;
-                var needed = ValueSource.GetFeatures(view, row);
+                var needed = format == RdbFormat.Latest ? RdbFeatures.None : ValueSource.GetFeatures(view, row);
                 features |= needed;
                 if (format?.Holds(needed) == false && ++unfitCount <= MaxNamedKeys)
                 {
@@ -120,8 +119,11 @@ public sealed class RdbExport
             _ when lacking.HasFlag(RdbFeatures.ReleasedEntries) => "XNACK has released some of its entries",
             _ => "older servers would misread one of its values",
         };
-        return $"{PrintableText.QuoteKey(row.Key.Span)}{(database == 0 ? "" : $" in database {database}")} ({reason})";
+        return $"{Name(database, row)} ({reason})";
     }
+
+    private static string Name(int database, StateRow row) =>
+        $"{PrintableText.QuoteKey(row.Key.Span)}{(database == 0 ? "" : $" in database {database}")}";
 
     private static void WriteAuxField(RdbWriter output, ReadOnlySpan<byte> name, long value)
     {
@@ -156,7 +158,12 @@ public sealed class RdbExport
             var type = output.GetEncoding(value);
             output.WriteByte(type);
             output.WriteString(row.Key.Span);
-            output.WriteValue(type, value);
+            if (!output.TryWriteValue(type, value))
+            {
+                throw new RdbException(
+                    $"The key {Name(database, row)} is damaged: its length does not match its elements");
+            }
+
             Volatile.Write(ref _writtenKeyCount, _writtenKeyCount + 1);
         }
     }

@@ -59,7 +59,7 @@ public sealed record RdbKey(
             : new RdbKey(name, Payload: null, value, expiresAtMs);
     }
 
-    /// <summary>Returns the key with a payload that older servers accept, or null if there is no such payload.</summary>
+    /// <summary>Returns the key with a payload that older servers accept, or null if there is none.</summary>
     /// <param name="losesState">
     /// Whether a stream may lose what those servers lack: first its state of <c>XADD IDMP</c>, and then its counters.
     /// </param>

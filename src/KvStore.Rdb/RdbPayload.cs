@@ -51,7 +51,7 @@ public static class RdbPayload
         var format = RdbFormat.GetOldest(source.Features);
         var output = new RdbWriter(format);
         var type = output.GetEncoding(source);
-        output.WriteValue(type, source);
+        output.TryWriteValue(type, source); // The count is that of the list.
         var version = type switch
         {
             _ when source.Features != RdbFeatures.None => format.Version,

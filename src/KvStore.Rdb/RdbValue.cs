@@ -20,7 +20,7 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
     public RdbValue WithoutIdempotency() =>
         Stream is null ? this : this with { Stream = Stream with { Idempotency = null } };
 
-    /// <summary>Returns the value as Redis 5 and 6 can hold it: without a stream's counters.</summary>
+    /// <summary>Returns the value without a stream's counters and IDMP state, which Redis 5 and 6 lack.</summary>
     public RdbValue WithoutCounters() =>
         Stream is null ? this : this with { Stream = Stream with { EntriesAdded = null, Idempotency = null } };
 

@@ -31,12 +31,9 @@ internal sealed class RdbWriter(RdbFormat format, Action<ReadOnlySpan<byte>>? si
     };
 
     /// <param name="type">The result of <see cref="GetEncoding"/>, which is not written.</param>
-    /// <exception cref="RdbException">The value does not have as many elements as it says.</exception>
-    public void WriteValue(byte type, ValueSource value)
-    {
-        var count = value.Stream is { } stream ? WriteStream(type, value.Count, stream) : WriteElements(type, value);
-        RdbException.ThrowIf(count != value.Count, "A stored value is damaged: its length does not match its elements");
-    }
+    /// <returns>False if the output is invalid, because the value does not have as many elements as it says.</returns>
+    public bool TryWriteValue(byte type, ValueSource value) => value.Count
+        == (value.Stream is { } stream ? WriteStream(type, value.Count, stream) : WriteElements(type, value));
 
     /// <param name="sources">The source code of function libraries.</param>
     public void WriteLibraries(IEnumerable<ReadOnlyMemory<byte>> sources)
@@ -185,7 +182,7 @@ internal sealed class RdbWriter(RdbFormat format, Action<ReadOnlySpan<byte>>? si
         WriteLength(stream.Groups.LongCount());
         foreach (var group in stream.Groups)
         {
-            WriteConsumerGroup(type, group);
+            WriteConsumerGroup(type, group, stream.EntriesAdded ?? length);
         }
 
         if (type >= RdbType.Stream4)
@@ -222,13 +219,14 @@ internal sealed class RdbWriter(RdbFormat format, Action<ReadOnlySpan<byte>>? si
         WriteString(pack.ToBytes());
     }
 
-    private void WriteConsumerGroup(byte type, StreamSource.Group group)
+    private void WriteConsumerGroup(byte type, StreamSource.Group group, long entriesAdded)
     {
         WriteString(group.Name.Span);
         WriteId(StreamId.Read(group.State.LastDeliveredId.Span));
         if (type >= RdbType.Stream2)
         {
-            WriteLength(group.State.EntriesRead);
+            // XSETID can lower the number of added entries, but no group can have read more.
+            WriteLength(Math.Min(group.State.EntriesRead, entriesAdded));
         }
 
         WriteLength(group.Pending.LongCount());

@@ -64,9 +64,9 @@ internal sealed class StreamSource
 
         static Group ToGroup(RdbConsumerGroup group)
         {
-            var pending = group.PendingEntries.OrderBy(item => item.Key).Select(item => (item.Key, item.Value)).ToList();
+            var pending = group.PendingEntries.Select(item => (item.Key, item.Value)).OrderBy(item => item.Key);
             var ids = pending.ToLookup(item => item.Value.Consumer.Memory, item => item.Key, KeyComparer.Instance);
-            return new Group(group.Name, group.State, pending, group.Consumers, consumer => ids[consumer]);
+            return new Group(group.Name, group.State, [.. pending], group.Consumers, consumer => ids[consumer]);
         }
     }
 

@@ -55,7 +55,9 @@ internal sealed class ClientReadIndex(RedisConnection connection)
         }
 
         // On a node's own port, an operator can still log in and look around without a quorum.
-        return connection.IsReader || command is DataCommand || command.Name is "exec" or "watch" or "cluster";
+        return connection.IsReader
+            || command is DataCommand
+            || command.Name is "exec" or "watch" or "cluster" or "sync" or "export";
     }
 
     /// <summary>Waits until this node has all that was committed when the client's requests arrived.</summary>

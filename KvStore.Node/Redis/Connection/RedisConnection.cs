@@ -188,6 +188,13 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         set => Volatile.Write(ref field, value);
     }
 
+    /// <summary>Whether the client is being sent an export, which can take hours. Any thread may read it.</summary>
+    public bool IsExporting
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
     /// <summary>Whether the client waits for a key, in <c>WAIT</c>, or in a pause. Any thread may read it.</summary>
     public bool IsBlocked =>
         BlockedCommand is { IsBlocked: true } || WaitUnblocking is { Task.IsCompleted: false } || IsPaused;

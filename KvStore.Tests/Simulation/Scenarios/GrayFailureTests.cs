@@ -367,7 +367,8 @@ public sealed class GrayFailureTests
             cluster.Wait(0.1);
         }
 
-        cluster.Crash([.. cluster.World.Machines.Select(machine => machine.Name).Where(name => name != "leader")]);
+        cluster.World.Network.Filter = (_, _, message) => message is not KvStore.Raft.Probe;
+        cluster.World.Network.BreakConnections(leader, TimeSpan.Zero);
         cluster.WaitUntil(() => !leader.Replica.Raft.Followers.Any(follower => follower.IsProbed));
         var index = state.ApplyingIndex;
         Assert.True(HasBacklog());
@@ -375,7 +376,7 @@ public sealed class GrayFailureTests
         cluster.Wait(5);
         Assert.Equal(index, state.ApplyingIndex);
 
-        cluster.World.Machines.ForEach(machine => machine.Start());
+        cluster.World.Network.Filter = null;
         cluster.WaitUntil(() => state.AppliedIndex > index);
 
         bool HasBacklog() => state.ApplyingIndex < leader.Replica!.Raft.ApplicableIndex;

@@ -64,7 +64,7 @@ internal sealed class SnapshotTransfer(RaftState state)
             || received?.Id != snapshot.Id
             || received.ChunkCount < snapshot.ReceivedChunkCount
             || received.ChunkCount > peer.LastChunkNumber + 1
-            || !IsWorthResuming(snapshot))
+            || !IsWorthResuming(snapshot, received.ChunkCount))
         {
             peer.Snapshot = null;
             return false;
@@ -116,7 +116,7 @@ internal sealed class SnapshotTransfer(RaftState state)
                 continue;
             }
 
-            if (state.IsDamaged || (snapshot.IsSuspended && !IsWorthResuming(snapshot)))
+            if (state.IsDamaged || (snapshot.IsSuspended && !IsWorthResuming(snapshot, snapshot.NextChunkNumber)))
             {
                 peer.Snapshot = null;
             }
@@ -208,13 +208,13 @@ internal sealed class SnapshotTransfer(RaftState state)
             : TimeSpans.Min(RaftState.ResponseTimeout + snapshot.RunningTime, MinSuspension);
 
     // Without the entries that follow the snapshot, the peer would need another one right afterwards. And while
-    // another node leads, the peer gets a snapshot from that. Resuming saves the chunks that were sent, but a new
+    // another node leads, the peer gets a snapshot from that. Resuming saves the chunks that have arrived, but a new
     // snapshot saves the entries that have been applied since, so the larger of the two decides.
-    private bool IsWorthResuming(OutgoingSnapshot snapshot)
+    private bool IsWorthResuming(OutgoingSnapshot snapshot, long chunkCount)
     {
         var maxSuspension = TimeSpans.Min(TimeSpans.Max(snapshot.RunningTime, MinSuspension), MaxSuspension);
         var limits = state.Options.Limits;
-        var savedBytes = Math.Max((long)snapshot.NextChunkNumber * limits.MaxMessageBytes, limits.MinWindowBytes);
+        var savedBytes = Math.Max(chunkCount * limits.MaxMessageBytes, limits.MinWindowBytes);
         return !state.IsDamaged
             && (state.Leader is not null || !state.HasActiveLeader)
             && snapshot.Index >= state.FirstIndex - 1

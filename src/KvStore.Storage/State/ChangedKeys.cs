@@ -6,8 +6,8 @@ namespace KvStore.Storage;
 /// </summary>
 /// <remarks>
 /// Usually the log names the keys. It names none for a flush or a swap, and it may have been compacted. The rows'
-/// indexes then tell which keys have been written, but not which have been deleted: see <see cref="UnlistedDatabases"/>.
-/// Keys that have only expired are left out, because the copy has their TTLs.
+/// indexes then tell which keys have been written, but not which have been deleted; see
+/// <see cref="UnlistedDatabases"/>. Keys that have only expired are left out, because the copy has their TTLs.
 /// </remarks>
 public sealed class ChangedKeys
 {
@@ -34,7 +34,7 @@ public sealed class ChangedKeys
     /// <summary>Whether a function library may have changed.</summary>
     public bool HasFunctionChanges { get; private set; }
 
-    /// <summary>The databases in which the copy can have deleted keys that <see cref="Deleted"/> does not name.</summary>
+    /// <summary>The databases that can have deleted keys besides those in <see cref="Deleted"/>.</summary>
     public IEnumerable<int> UnlistedDatabases => _unlisted.Keys;
 
     /// <summary>Finds the changes. It reads the disk.</summary>
@@ -57,18 +57,20 @@ public sealed class ChangedKeys
     }
 
     /// <summary>Lazily enumerates the changed keys that no longer exist.</summary>
-    public IEnumerable<DatabaseKey> Deleted() => _keys.Where(key => _view.Find(key) is null);
+    public IEnumerable<DatabaseKey> Deleted() =>
+        _view.FindAll(_keys, withStrings: false).Where(found => found.Row is null).Select(found => found.Key);
 
     /// <summary>Lazily enumerates the changed ones of a database's <see cref="StateView.Rows"/>.</summary>
     public IEnumerable<StateRow> Rows(int database) => _unlisted.TryGetValue(database, out var after)
         ? _view.Rows(database).Where(row => row.Index > after)
-        : _keys.Where(key => key.Database == database).Select(_view.Find).OfType<StateRow>();
+        : _view.FindAll(_keys.Where(key => key.Database == database)).Select(found => found.Row).OfType<StateRow>();
 
     private bool TryAddEntries(LogReader reader, LogStore log)
     {
         using var page = new MemoryStream();
         while (_keyBytes < MaxKeyBytes && reader.CopyTo(page, PageBytes) is { } last)
         {
+            _view.CancellationToken.ThrowIfCancellationRequested();
             foreach (var entry in EntryBatch.Parser.ParseFrom(page.GetBuffer(), 0, (int)page.Length).Entries)
             {
                 // Keys come and go with their slots without being named.

@@ -37,6 +37,9 @@ public sealed class StateView : IDisposable
     /// </summary>
     public long NowMs { get; internal init; }
 
+    /// <summary>Makes every enumeration throw once it is canceled, also one that has nothing to return yet.</summary>
+    public CancellationToken CancellationToken { get; set; }
+
     /// <summary>The catalog as of the view. The first use may read the disk.</summary>
     public DatabaseCatalog Catalog => field ??= Scan(KeyRange.WithPrefix(DatabaseCatalog.RowKey))
         .Select(row => DatabaseCatalog.Decode(row))
@@ -57,12 +60,36 @@ public sealed class StateView : IDisposable
         int database = 0, bool withStrings = true, byte[]? prefix = null, byte[]? after = null) =>
         ToClientRows(Scan(StoredKey.GetRange(Catalog.GetNamespace(database), prefix, after), withStrings));
 
-    /// <summary>Returns the one of the <see cref="Rows"/> that has a key, or null if there is none.</summary>
-    public StateRow? Find(DatabaseKey key)
+    /// <summary>Lazily looks keys up among the <see cref="Rows"/>, in the order of the disk.</summary>
+    /// <remarks>
+    /// A seek for a deleted key passes all tombstones up to the next row. So the keys before that row are known to be
+    /// missing too, and need no seek of their own.
+    /// </remarks>
+    /// <inheritdoc cref="Rows" path="/param[@name='withStrings']"/>
+    public IEnumerable<(DatabaseKey Key, StateRow? Row)> FindAll(IEnumerable<DatabaseKey> keys, bool withStrings = true)
     {
-        var stored = Catalog.ToStoredKey(key);
-        var rows = ToClientRows(Scan(new KeyRange(stored, KeyRange.Successor(stored.Span))));
-        return rows.Cast<StateRow?>().FirstOrDefault();
+        var sorted = keys.Select(key => (Key: key, Stored: Catalog.ToStoredKey(key))).ToList();
+        sorted.Sort(static (a, b) => a.Stored.Span.SequenceCompareTo(b.Stored.Span));
+        byte[]? nextApplied = [];
+        foreach (var (key, stored) in sorted)
+        {
+            CancellationToken.ThrowIfCancellationRequested();
+            var applied = new List<StateRow>(capacity: 1);
+            if (!KeyRange.IsBefore(stored.Span, nextApplied))
+            {
+                byte[]? found = null;
+                var following = _state.Visit(stored.Span, (rowKey, value) =>
+                {
+                    found = rowKey.ToArray();
+                    applied.AddRange(rowKey.SequenceEqual(stored.Span) ? [Copy(rowKey, value, withStrings)] : []);
+                    return false;
+                });
+                nextApplied = applied.Count > 0 ? following : found;
+            }
+
+            var range = new KeyRange(stored, KeyRange.Successor(stored.Span));
+            yield return (key, ToClientRows(WithOverlay(range, applied)).Cast<StateRow?>().FirstOrDefault());
+        }
     }
 
     /// <summary>Enumerates the source code of the function libraries.</summary>
@@ -86,9 +113,17 @@ public sealed class StateView : IDisposable
     internal IEnumerable<StateRow> Scan(KeyRange range, bool withStrings = true)
     {
         range = range with { Start = StateRow.GetSeekKey(range.Start) };
-        return _overlay.Scan(range, ScanApplied(range, withStrings))
-            .Where(row => row.ExpiresAtMs == 0 || row.ExpiresAtMs > NowMs);
+        return WithOverlay(range, ScanApplied(range, withStrings));
     }
+
+    private static StateRow Copy(ReadOnlySpan<byte> key, ReadOnlySpan<byte> stored, bool withStrings)
+    {
+        var isNeeded = withStrings || StateRow.DecodeType(stored) != DataType.String;
+        return StateRow.Decode(key.ToArray(), (isNeeded ? stored : stored[..StateRow.HeaderBytes]).ToArray());
+    }
+
+    private IEnumerable<StateRow> WithOverlay(KeyRange range, IEnumerable<StateRow> applied) =>
+        _overlay.Scan(range, applied).Where(row => row.ExpiresAtMs == 0 || row.ExpiresAtMs > NowMs);
 
     private IEnumerable<StateRow> ToClientRows(IEnumerable<StateRow> stored) => stored
         .Where(row => !Catalog.IsForeignStored(row.Key) && !HasOnlyExpiredFields(row))
@@ -102,6 +137,7 @@ public sealed class StateView : IDisposable
         var next = range.Start.ToArray();
         while (next is not null && KeyRange.IsBefore(next, range.End))
         {
+            CancellationToken.ThrowIfCancellationRequested();
             batch.Clear();
             batchBytes = 0;
             next = _state.Visit(next, AddToBatch);
@@ -118,10 +154,8 @@ public sealed class StateView : IDisposable
                 return false;
             }
 
-            var isNeeded = withStrings || StateRow.DecodeType(stored) != DataType.String;
-            var copied = isNeeded ? stored : stored[..StateRow.HeaderBytes];
-            batch.Add(StateRow.Decode(key.ToArray(), copied.ToArray()));
-            batchBytes += key.Length + copied.Length;
+            batch.Add(Copy(key, stored, withStrings));
+            batchBytes += key.Length + StateRow.HeaderBytes + batch[^1].Value.Length;
             return batchBytes < BatchBytes;
         }
     }

@@ -58,9 +58,7 @@ public sealed class CollectionView(StateView view, StateRow row)
 
     /// <inheritdoc cref="IdempotentProducers.GetAll()"/>
     public List<IdempotentId> GetIdempotentIds() =>
-        Metadata.IdmpAdded == 0
-            ? []
-            : IdempotentProducers.GetAll(Scan([StreamRow.IdempotentLookupTag]), Metadata, view.NowMs);
+        IdempotentProducers.GetAll(Scan([StreamRow.IdempotentLookupTag]), Metadata, view.NowMs);
 
     private IEnumerable<Row> Scan(ReadOnlySpan<byte> prefix) =>
         view.Scan(KeyRange.WithPrefix(ElementRow.CreateKey(Metadata.Id.Span, prefix)))

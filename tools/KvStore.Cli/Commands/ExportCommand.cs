@@ -105,7 +105,7 @@ internal sealed class ExportCommand : PointInTimeCommand
     protected override async Task<ExitCode> ExecuteAsync(IBackupTarget target, CancellationToken cancellationToken)
     {
         var path = Parsed.GetValue(_file)!;
-        ExportFiles.ThrowIfExists(path);
+        new ExportFiles(path, shards: [""]).Dispose(); // A wrong path shows before the download.
         using var scratch = new ScratchDirectory(TemporaryDirectory);
         Context.Error.WriteLine($"Unpacking the backup in {scratch.FullName}, which is deleted afterwards.");
         var (stores, hasShards) = await RestoreAllAsync(target, scratch.FullName, cancellationToken);
@@ -127,12 +127,12 @@ internal sealed class ExportCommand : PointInTimeCommand
             using var store = NodeStore.Open(Path.GetFullPath(restored.Directory), nodeId: null, CacheBytes);
             var nowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
             using var view = store.State.OpenView(store.State.AppliedIndex, prefixOnly: true, nowMs);
-            var export = RdbExport.OfAll(view, Format, cancellationToken);
+            view.CancellationToken = cancellationToken;
+            var export = RdbExport.OfAll(view, Format);
             using var progress = CreateProgress(() => export.KeyCount);
             var header = ExportHeader.Create(view, export);
             return files.Write(restored.Slots?.Self ?? "", header, sink => export.WriteTo(piece =>
             {
-                cancellationToken.ThrowIfCancellationRequested();
                 progress.Add(export.WrittenKeyCount - progress.Count);
                 sink(piece);
             }));
@@ -223,7 +223,8 @@ internal sealed class ExportCommand : PointInTimeCommand
         }
         catch (Exception e) when (e.Unwrap() is IOException or RdbException)
         {
-            throw new CliException($"{e.Unwrap().Message.TrimEnd('.')}. The target may be incomplete.", e);
+            throw new CliException(
+                $"{e.Unwrap().Message.TrimEnd('.')}. The target may be incomplete. A new run needs --replace.", e);
         }
 
         WriteResult(report, CopyReport.WriteText);

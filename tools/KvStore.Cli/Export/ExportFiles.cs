@@ -33,15 +33,6 @@ internal sealed class ExportFiles : IDisposable
         }
     }
 
-    /// <exception cref="CliException">It does.</exception>
-    public static void ThrowIfExists(string path)
-    {
-        if (Path.Exists(path))
-        {
-            throw new CliException($"{path} already exists. Delete it or choose another name.");
-        }
-    }
-
     /// <summary>Checks that the files of shards have each slot exactly once.</summary>
     /// <exception cref="CliException">They do not.</exception>
     public static void CheckSlots(IReadOnlyList<ExportedFile> files, string advice)
@@ -105,7 +96,11 @@ internal sealed class ExportFiles : IDisposable
 
     private static FileStream Create(string path)
     {
-        ThrowIfExists(path);
+        if (Path.Exists(path))
+        {
+            throw new CliException($"{path} already exists. Delete it or choose another name.");
+        }
+
         try
         {
             // Without a buffer, closing the file of a full disk does not fail again.

@@ -59,6 +59,12 @@ internal sealed class ExportReply
             yield return key.WithOlderPayload(losesState: false) ?? key;
         }
 
+        ReadToEnd();
+    }
+
+    /// <summary>Discards the rest of the reply, so that the connection can be used again.</summary>
+    public void ReadToEnd()
+    {
         while (ReadPiece() is not null)
         {
         }

@@ -3,6 +3,7 @@ using KvStore.Cli.Infrastructure;
 using KvStore.Cli.Restore;
 using KvStore.Rdb;
 using KvStore.Resp;
+using KvStore.Storage;
 
 namespace KvStore.Cli.Export;
 
@@ -25,7 +26,7 @@ internal sealed class Exporter(
     private readonly List<SourceShard> _shards =
         [.. source.Shards.Cast<ClusterTarget>().Select(shard => new SourceShard(shard, context))];
 
-    private List<string> _libraryNames = []; // Those that this export has loaded.
+    private List<string> _libraryNames = []; // Those in the target that are the export's to delete.
     private List<string> _libraryErrors = [];
 
     /// <param name="replaces">Whether the target may have keys. Those that the source lacks are deleted.</param>
@@ -39,24 +40,20 @@ internal sealed class Exporter(
         _shards.ForEach(CatchUp);
         if (!stopFollowing.IsCancellationRequested)
         {
-            context.Error.WriteLine("The target has caught up. Following changes; press Ctrl+C to verify and finish.");
+            var state = _copier.RejectedCount == 0
+                ? "The target has caught up."
+                : $"The target has rejected {_copier.RejectedCount:N0} writes, and has the others.";
+            context.Error.WriteLine($"{state} Following changes; press Ctrl+C to verify and finish.");
             Follow(stopFollowing);
             _shards.ForEach(CatchUp);
         }
 
-        var sizes = ReadDatabaseSizes();
-        _copier.ReportOmittedDatabases(sizes);
-        _shards.ForEach(shard => shard.Export(
-            AllKeys, reply => _copier.Verify(reply.ReadKeys(), static keys => keys, () => reply.Header.KeyCount)));
-        var extraKeys = new List<RdbKey>();
-        _shards.ForEach(shard => shard.Export($"AFTER {shard.Index}", reply =>
-        {
-            var laterWrites = DescribeLaterWrites(reply);
-            extraKeys.AddRange(FindExtraKeys(shard, sizes));
-            _copier.ReportMissing(laterWrites is null ? [] : [laterWrites]);
-        }));
+        _shards.ForEach(shard => shard.Export(AllKeys, reply => Verify(shard, reply)));
+        _shards.ForEach(ReportLaterWrites);
+        _shards.ForEach(DeleteLastExtraKeys);
+        _copier.ReportOmittedDatabases(ReadDatabaseSizes());
         _copier.ReportMissing(_libraryErrors);
-        return _copier.CreateReport(extraKeys) with { IsMirror = true };
+        return _copier.CreateReport(extraKeys: []);
     }
 
     public void Dispose()
@@ -77,7 +74,8 @@ internal sealed class Exporter(
     {
         target.CheckConnection();
         databases.CheckTarget();
-        var omitted = _copier.DescribeOmittedDatabases(ReadDatabaseSizes()).ToList();
+        var sourceSizes = ReadDatabaseSizes();
+        var omitted = _copier.DescribeOmittedDatabases(sourceSizes).ToList();
         if (omitted is not [] && !databases.IsSourceChosen)
         {
             throw new CliException(
@@ -95,8 +93,9 @@ internal sealed class Exporter(
                 throw new CliException($"{target} is the cluster that is exported. Pass another server with --to.");
             }
 
-            var sizes = KeyReader.ReadDatabaseSizes(leader).Where(size => databases.ToSource(size.Key) is not null);
-            keyCount += sizes.Sum(size => size.Value);
+            keyCount += KeyReader.ReadDatabaseSizes(leader)
+                .Where(size => databases.ToSource(size.Key) is < DatabaseCatalog.DatabaseCount)
+                .Sum(size => size.Value);
         }
 
         if (keyCount > 0 && !replaces)
@@ -105,14 +104,27 @@ internal sealed class Exporter(
                 $"{target} is not empty (keys: {keyCount:N0}). Pass --replace to make it equal to the cluster, which "
                 + "overwrites its keys, and deletes those that the cluster does not have.");
         }
+
+        // Without --node, the source can be a cluster on this machine that the operator has not thought of.
+        var sourceCount = sourceSizes.Where(size => _copier.IsCopied(size.Key)).Sum(size => size.Value);
+        if (keyCount > 0 && sourceCount == 0)
+        {
+            throw new CliException(
+                $"The cluster {source.ClusterId} has no keys to copy, so --replace would only empty {target}. Pass the "
+                + "right cluster with --node, or flush the target yourself.");
+        }
+
+        context.Error.WriteLine($"Copying {sourceCount:N0} keys to {target}, which has {keyCount:N0}.");
+        _libraryNames = replaces && databases.OnlySource is null ? _copier.ListFunctionLibraries() : [];
     }
 
     // An earlier run or attempt may have left keys that have been deleted since.
     private void Copy(SourceShard shard, ExportReply reply)
     {
         _copier.Copy(reply.ReadKeys(), () => reply.Header.KeyCount);
-        _copier.Delete(_copier.FindExtraKeys(static (_, _) => true, shard.FindAbsent));
-        CompleteRound(shard, reply);
+        DeleteExtraKeys(shard, static (_, _) => true);
+        shard.Index = reply.Header.Index;
+        CopyFunctions(shard, reply);
     }
 
     // Resting for as long as a round took leaves the source at least half of its time, also if a large key is hot.
@@ -141,50 +153,105 @@ internal sealed class Exporter(
                 _copier.Delete(GetDeleted(header));
                 if (header.UnlistedDatabases is not [])
                 {
-                    _copier.Delete(_copier.FindExtraKeys(
-                        (database, _) => header.UnlistedDatabases.Contains(database), shard.FindAbsent));
+                    DeleteExtraKeys(shard, (database, _) => header.UnlistedDatabases.Contains(database));
                 }
 
-                CompleteRound(shard, reply);
+                shard.Index = header.ResumeIndex;
+                CopyFunctions(shard, reply);
             });
         }
         while (shard.Index < goal);
     }
 
-    private void CompleteRound(SourceShard shard, ExportReply reply)
+    // A database that the cluster cannot have is not the export's to empty.
+    private List<ReportItem> DeleteExtraKeys(SourceShard shard, Func<int, long, bool> isSearched) => _copier.Delete(
+        _copier.FindExtraKeys(
+            (database, count) => database < DatabaseCatalog.DatabaseCount && isSearched(database, count),
+            shard.FindAbsent));
+
+    private void CopyFunctions(SourceShard shard, ExportReply reply)
     {
-        shard.Index = reply.Header.ResumeIndex;
-        if (reply.Header.HasFunctions)
+        if (!reply.Header.HasFunctions)
         {
-            shard.Functions = reply.Functions;
-            var loaded = _copier.LoadFunctionLibraries(_shards.SelectMany(each => each.Functions));
-            _copier.DeleteFunctionLibraries(_libraryNames.Except(loaded.Names));
-            _libraryNames = loaded.Names;
-            _libraryErrors = loaded.Errors;
+            return;
+        }
+
+        shard.Functions = reply.Functions;
+        var sources = _shards.SelectMany(each => each.Functions).ToList();
+        var loaded = _copier.LoadFunctionLibraries(sources);
+        if (_libraryNames.Except(loaded.Names).ToList() is [_, ..] deleted)
+        {
+            // A new library may have been refused because a deleted one had a function of the same name.
+            _copier.DeleteFunctionLibraries(deleted);
+            loaded = _copier.LoadFunctionLibraries(sources);
+        }
+
+        _libraryNames = loaded.Names;
+        _libraryErrors = loaded.Errors;
+    }
+
+    private void Verify(SourceShard shard, ExportReply reply)
+    {
+        var unverified = new List<ReportItem>();
+        _copier.Verify(reply.ReadKeys().Select(NoteIdempotency), static keys => keys, () => reply.Header.KeyCount);
+        _copier.ReportSkipped(unverified);
+        CopyFunctions(shard, reply);
+
+        RdbKey NoteIdempotency(RdbKey key)
+        {
+            if (key.Value?.Stream?.Idempotency is not null && _copier.IsCopied(key.Database))
+            {
+                unverified.Add(ReportItem.ForKey(
+                    key, "its IDs and settings of XADD IDMP, which are not compared, and need Redis 8.6"));
+            }
+
+            return key;
         }
     }
 
-    // If the target has all of the source's keys, equal counts show that it has no others.
-    private List<RdbKey> FindExtraKeys(SourceShard shard, SortedDictionary<int, long> sizes)
+    // The target has all of the source's keys now, so equal counts show that it has no others.
+    private void DeleteLastExtraKeys(SourceShard shard)
     {
+        var sizes = ReadDatabaseSizes();
         var areCountsComparable = _shards.Count == 1 && !target.HasSlots;
-        return [.. _copier.FindExtraKeys(IsSearched, shard.FindAbsent)];
-
-        bool IsSearched(int database, long count) => !areCountsComparable || count != sizes.GetValueOrDefault(database);
+        shard.Export($"AFTER {shard.Index}", reply =>
+        {
+            reply.ReadToEnd();
+            _copier.ReportMissing(DeleteExtraKeys(
+                shard, (database, count) => !areCountsComparable || count != sizes.GetValueOrDefault(database)));
+        });
     }
 
     // The expiry of a hash's field is logged as a write, so a change counts only if the target lacks it.
-    private string? DescribeLaterWrites(ExportReply reply)
+    private void ReportLaterWrites(SourceShard shard)
     {
-        var header = reply.Header;
-        var different = _copier.FindDifferent(reply.ReadKeys().Concat(GetDeleted(header)));
-        var hasUnknownChanges = header.HasFunctions
-            || header.ResumeIndex < header.Index
-            || header.UnlistedDatabases.Any(_copier.IsCopied);
-        var example = different is null ? "" : $", such as to {PrintableText.QuoteKey(different.Name.Span)}";
-        return different is null && !hasUnknownChanges
-            ? null
-            : $"the writes that the cluster received during the verification{example}; stop all writers, and run the "
-                + "export again with --replace";
+        long? goal = null;
+        string? example = null;
+        do
+        {
+            shard.Export($"AFTER {shard.Index}", reply =>
+            {
+                var header = reply.Header;
+                goal ??= header.Index;
+                if (_copier.FindDifferent(reply.ReadKeys().Concat(GetDeleted(header))) is { } key)
+                {
+                    example = $"to {PrintableText.QuoteKey(key.Name.Span)}";
+                }
+                else if (header.HasFunctions || header.UnlistedDatabases.Any(_copier.IsCopied))
+                {
+                    example = "a flush, a swap or a change of functions";
+                }
+
+                shard.Index = header.ResumeIndex;
+            });
+        }
+        while (example is null && shard.Index < goal);
+
+        if (example is not null)
+        {
+            _copier.ReportMissing(
+                $"the writes that the cluster received during the verification, such as {example}; stop all writers, "
+                + "and run the export again with --replace");
+        }
     }
 }

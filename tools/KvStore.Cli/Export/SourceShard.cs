@@ -10,6 +10,9 @@ namespace KvStore.Cli.Export;
 /// </summary>
 internal sealed class SourceShard(ClusterTarget cluster, CliContext context) : IDisposable
 {
+    // A long export restarts the timeout by running at all, so its failures are counted too.
+    private const int MaxInterruptions = 10;
+
     private static readonly TimeSpan RetryTimeout = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(200);
 
@@ -18,6 +21,7 @@ internal sealed class SourceShard(ClusterTarget cluster, CliContext context) : I
 
     private RespClient? _leader;
     private long? _failedAt;
+    private int _startCount; // The exports that have started since the last one that has ended.
 
     /// <summary>The log index up to which the target has all writes.</summary>
     public long Index { get; set; }
@@ -39,12 +43,14 @@ internal sealed class SourceShard(ClusterTarget cluster, CliContext context) : I
         if (reply.Header.Slots != cluster.Slots)
         {
             throw new SourceException(
-                "Slots have moved during the export. When kvstore shard has finished, run it again with --replace.",
+                "Slots have moved during the export. Run it again when kvstore shard has finished.",
                 isTransient: false);
         }
 
         _failedAt = null;
+        _startCount++;
         handle(reply);
+        _startCount = 0;
     });
 
     /// <summary>Returns the key count of each database that has keys.</summary>
@@ -85,6 +91,11 @@ internal sealed class SourceShard(ClusterTarget cluster, CliContext context) : I
             {
                 _leader?.Dispose();
                 _leader = null;
+                if (_startCount >= MaxInterruptions)
+                {
+                    throw new SourceException($"The source keeps failing. {failure.Message}", isTransient: false, e);
+                }
+
                 if (_failedAt is null)
                 {
                     _failedAt = Stopwatch.GetTimestamp();

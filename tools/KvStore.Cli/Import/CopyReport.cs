@@ -1,5 +1,3 @@
-using System.Text.Json.Serialization;
-
 namespace KvStore.Cli.Import;
 
 /// <summary>The result of an import, or of an export to a server. <c>--json</c> serializes this type.</summary>
@@ -7,7 +5,7 @@ namespace KvStore.Cli.Import;
 /// <param name="KeysVerified">How many keys were compared at the end.</param>
 /// <param name="Missing">The data that the source has and the target does not.</param>
 /// <param name="Skipped">What was left out on purpose: empty collections, and databases that were not chosen.</param>
-/// <param name="ExtraKeys">Keys that exist only in the target. They are searched for if the source is a server.</param>
+/// <param name="ExtraKeys">Keys that exist only in the target. An import from a server searches for them.</param>
 internal sealed record CopyReport(
     long KeysCopied,
     long KeysVerified,
@@ -15,11 +13,7 @@ internal sealed record CopyReport(
     IReadOnlyList<ReportItem> Skipped,
     IReadOnlyList<ReportItem> ExtraKeys)
 {
-    /// <summary>Whether the target is meant to have no other keys, as in an export.</summary>
-    [JsonIgnore]
-    public bool IsMirror { get; init; }
-
-    public bool Complete => Missing.Count == 0 && (!IsMirror || ExtraKeys.Count == 0);
+    public bool Complete => Missing.Count == 0;
 
     /// <summary>Merges the reports on the masters of a cluster.</summary>
     public static CopyReport Combine(IReadOnlyList<CopyReport> reports) => new(

@@ -41,7 +41,7 @@ internal sealed class ImportTarget(RedisEndpoint endpoint) : IWriteTarget
             catch (IOException e)
             {
                 throw new IOException(
-                    $"{endpoint} sends its clients to {master}. Start that shard, or run the import where its address "
+                    $"{endpoint} sends its clients to {master}. Start that shard, or run the command where its address "
                     + $"works. {e.Message}",
                     e);
             }

@@ -13,8 +13,6 @@ internal sealed class Importer(
     ImportTarget target, DatabaseMap databases, CliContext context, CancellationToken cancellationToken)
     : IDisposable
 {
-    private const string StopWritingAdvice = "stop all writers to the source, and run the import again";
-
     private readonly KeyCopier _copier = new(target, databases, context, cancellationToken);
 
     /// <summary>The source, if it is one master of a cluster. Other importers copy the others meanwhile.</summary>
@@ -75,16 +73,25 @@ internal sealed class Importer(
         }
 
         // The source may have started to use other databases meanwhile.
-        var writeMark = ReadWriteMark(source, replication);
+        var stream = replication is { Forwarding.IsCompleted: false } ? replication : null;
+        var writeMark = ReadWriteMark(source, stream);
         sizes = ReadDatabaseSizes(source);
         _copier.ReportOmittedDatabases(sizes);
         _copier.Verify(Scan(source, sizes), keys => Reread(source, replication, keys), () => keyCount);
         var extraKeys = FindExtraKeys(source);
 
         // A scan has no point in time. It proves the copy only if nothing was written while it ran.
-        if (ReadWriteMark(source, replication) != writeMark)
+        if (writeMark is null)
         {
-            _copier.ReportMissing($"any write that the source received during the verification; {StopWritingAdvice}");
+            _copier.ReportSkipped(new ReportItem(Database: null, "the check for writes, which INFO does not count"));
+        }
+        else if (ReadWriteMark(source, stream) != writeMark)
+        {
+            var advice = stream is not null
+                ? "stop all writers to the source, and run the import again"
+                : "stop all writers to any of its databases, and run the import again (a save of Redis or an expiry in "
+                    + "KvStore also counts; for KvStore, use kvstore export)";
+            _copier.ReportMissing($"any write that the source received during the verification; {advice}");
         }
 
         return _copier.CreateReport(extraKeys);
@@ -92,17 +99,12 @@ internal sealed class Importer(
 
     public void Dispose() => _copier.Dispose();
 
-    // Returns a value that changes when a client writes to the source.
-    private static (long, int) ReadWriteMark(RedisEndpoint source, ReplicationClient? replication)
+    // Returns a text that changes when a client writes to the source; null if that cannot be told.
+    private static string? ReadWriteMark(RedisEndpoint source, ReplicationClient? stream)
     {
         using var client = new RespClient(source);
-        if (replication is not { Forwarding.IsCompleted: false })
-        {
-            return (KeyReader.ReadChangeCount(client), -1);
-        }
-
-        replication.WaitForCatchUp(client);
-        return (replication.WriteCount, replication.SkippedCount);
+        stream?.WaitForCatchUp(client);
+        return stream is null ? KeyReader.ReadChangeMark(client) : $"{stream.WriteCount}";
     }
 
     private static SortedDictionary<int, long> ReadDatabaseSizes(RedisEndpoint source)

@@ -67,6 +67,8 @@ internal static class KeyComparison
             return false;
         }
 
+        copy.Elements.RemoveAll(field => IsExpired(field.ExpiresAtMs, nowMs));
+
         // Redis 5 and 6 have no counters in their streams.
         if (value.Stream is { EntriesAdded: null } || copy.Stream is { EntriesAdded: null })
         {

@@ -18,9 +18,14 @@ internal sealed class KeyCopier(
     private readonly List<ReportItem> _skipped = [];
     private long _copiedCount;
     private long _verifiedCount;
+    private long _rejectedCount;
+    private List<string>? _lossMarks; // From before the first key was verified.
 
     /// <summary>Returns those of a database's keys that the source does not have.</summary>
     public delegate IEnumerable<ReadOnlyMemory<byte>> AbsenceTest(int database, ReadOnlyMemory<byte>[] names);
+
+    /// <summary>How many writes and deletions the target has refused so far.</summary>
+    public long RejectedCount => Interlocked.Read(ref _rejectedCount);
 
     public bool IsCopied(int database) => databases.ToTarget(database) is not null;
 
@@ -32,20 +37,30 @@ internal sealed class KeyCopier(
         _copiedCount += progress.Count;
     }
 
-    /// <summary>Writes keys. Rejected keys are ignored here; <see cref="Verify"/> reports them.</summary>
+    /// <summary>Writes keys. The first rejection is a warning; <see cref="Verify"/> reports those that last.</summary>
     public void Write(IEnumerable<RdbKey> keys, ProgressReporter? progress = null) => _batches.ForEach(
         keys.Where(key => IsCopied(key.Database) && key.Problem is null),
-        (connection, batch) => KeyWriter.Write(connection, batch),
+        (connection, batch) => NoteRejections(batch, KeyWriter.Write(connection, batch)),
         progress);
 
     /// <summary>Deletes keys, of which only the names and databases count.</summary>
-    public void Delete(IEnumerable<RdbKey> keys) => _batches.ForEach(
-        keys.Where(key => IsCopied(key.Database)),
-        (connection, batch) => connection.Send(batch.ConvertAll(key => RespClient.Command("DEL", key.Name))));
+    /// <returns>The keys that the target has refused to delete.</returns>
+    public List<ReportItem> Delete(IEnumerable<RdbKey> keys)
+    {
+        var rejected = new ConcurrentQueue<ReportItem>();
+        _batches.ForEach(keys.Where(key => IsCopied(key.Database)), (connection, batch) =>
+        {
+            var errors = connection.Send(batch.ConvertAll(key => RespClient.Command("DEL", key.Name)))
+                .Select(reply => reply.Kind == ReplyKind.Error ? $"its deletion: {reply.ToText()}" : null);
+            NoteRejections(batch, errors).ForEach(rejected.Enqueue);
+        });
+        return ReportItem.Sort(rejected);
+    }
 
     /// <summary>Compares keys with the target, and rewrites those that differ.</summary>
     public void Verify(IEnumerable<RdbKey> keys, KeyVerifier.Reread reread, Func<long> getTotal)
     {
+        _lossMarks ??= ReadLossMarks();
         using var progress = new ProgressReporter(context, count => $"{count:N0} keys verified", getTotal);
         var verifier = new KeyVerifier(reread);
         _batches.ForEach(SkipEmpty(keys.Where(key => IsCopied(key.Database))), verifier.Verify, progress);
@@ -74,16 +89,17 @@ internal sealed class KeyCopier(
     {
         foreach (var shard in target.Shards)
         {
-            using var leader = shard.ConnectToLeader();
-            foreach (var (database, keyCount) in KeyReader.ReadDatabaseSizes(leader))
+            using var connection = new TargetConnection(shard, cancellationToken);
+            var keyspace = connection.SendOrThrow("INFO keyspace");
+            foreach (var (database, keyCount) in KeyReader.ParseDatabaseSizes(keyspace))
             {
                 if (databases.ToSource(database) is not { } source || !isSearched(source, keyCount))
                 {
                     continue;
                 }
 
-                leader.Select(database);
-                foreach (var page in KeyReader.ScanNames(leader))
+                connection.Database = database;
+                foreach (var page in KeyReader.ScanNames(connection))
                 {
                     foreach (var name in findAbsent(source, Array.FindAll(page, IsData)))
                     {
@@ -105,6 +121,14 @@ internal sealed class KeyCopier(
         return ([.. replies[false].Distinct()], [.. replies[true].Select(error => $"a function library: {error}")]);
     }
 
+    /// <summary>Returns the names of the target's function libraries.</summary>
+    public List<string> ListFunctionLibraries() =>
+    [
+        .. SendToAll([RespClient.Command("FUNCTION LIST")])
+            .SelectMany(reply => reply.Items ?? [], (_, library) => library.Items![1].ToText())
+            .Distinct(),
+    ];
+
     public void DeleteFunctionLibraries(IEnumerable<string> names) =>
         SendToAll([.. names.Select(name => RespClient.Command($"FUNCTION DELETE {name}"))]);
 
@@ -119,16 +143,52 @@ internal sealed class KeyCopier(
     public void ReportMissing(params IEnumerable<string> reasons) =>
         _missing.AddRange(reasons.Select(reason => new ReportItem(Database: null, reason)));
 
+    /// <summary>Adds to what the target lacks.</summary>
+    public void ReportMissing(IEnumerable<ReportItem> items) => _missing.AddRange(items);
+
+    /// <summary>Adds to what was left out on purpose, or cannot be verified.</summary>
+    public void ReportSkipped(params IEnumerable<ReportItem> items) => _skipped.AddRange(items);
+
+    /// <summary>Ends the verification.</summary>
     /// <param name="extraKeys">The result of <see cref="FindExtraKeys"/>.</param>
-    public CopyReport CreateReport(IEnumerable<RdbKey> extraKeys) => new(
-        _copiedCount,
-        _verifiedCount,
-        _missing,
-        _skipped,
-        [.. extraKeys.Select(
-            key => ReportItem.ForKey(databases.ToTarget(key.Database)!.Value, key.Name, "not in the source"))]);
+    public CopyReport CreateReport(IEnumerable<RdbKey> extraKeys)
+    {
+        // Repairing one key could have evicted another, which was already verified.
+        if (_lossMarks?.SequenceEqual(ReadLossMarks()) == false)
+        {
+            ReportMissing(
+                "any key that it lost during the verification, in which it evicted keys, restarted or failed over; "
+                + "give it enough memory, and run the command again");
+        }
+
+        var extra = extraKeys.Select(
+            key => ReportItem.ForKey(databases.ToTarget(key.Database)!.Value, key.Name, "not in the source"));
+        return new CopyReport(_copiedCount, _verifiedCount, _missing, _skipped, [.. extra]);
+    }
 
     public void Dispose() => _batches.Dispose();
+
+    // Returns what changes when a shard of the target may have lost keys. A failover of KvStore changes neither field.
+    private List<string> ReadLossMarks() =>
+    [
+        .. SendToAll([RespClient.Command("INFO stats"), RespClient.Command("INFO replication")])
+            .SelectMany(reply => reply.ToText().Split("\r\n"))
+            .Where(line => line.Split(':')[0] is "evicted_keys" or "master_replid"),
+    ];
+
+    private List<ReportItem> NoteRejections(List<RdbKey> keys, IEnumerable<string?> errors)
+    {
+        var rejected = keys.Zip(errors)
+            .Where(pair => pair.Second is not null)
+            .Select(pair => ReportItem.ForKey(pair.First, pair.Second!))
+            .ToList();
+        if (rejected is [var first, ..] && Interlocked.Add(ref _rejectedCount, rejected.Count) == rejected.Count)
+        {
+            context.WriteWarnings($"The target has rejected {first}");
+        }
+
+        return rejected;
+    }
 
     private List<Reply> SendToAll(List<ReadOnlyMemory<byte>[]> commands)
     {

@@ -50,19 +50,14 @@ internal static class KeyReader
         return sizes;
     }
 
-    /// <summary>Returns a number that changes with every write, but also when Redis saves its data.</summary>
-    public static long ReadChangeCount(RespClient client)
-    {
-        // KvStore has no unsaved changes, and its offset is its log index. Redis's offset also counts its pings.
-        return FindInfoField(client, "server", "server_name") == "kvstore"
-            ? ReadInfoNumber(client, "replication", "master_repl_offset")
-            : ReadInfoNumber(client, "persistence", "rdb_changes_since_last_save");
-    }
-
-    /// <exception cref="IOException">The server does not report the field.</exception>
-    public static long ReadInfoNumber(RespClient client, string section, string field) => long.Parse(
-        FindInfoField(client, section, field) ?? throw new IOException($"The server's INFO has no {field}."),
-        CultureInfo.InvariantCulture);
+    /// <summary>
+    /// Returns a text that changes with every write, but also when Redis saves its data or a key of KvStore expires.
+    /// Null if the server reports nothing of the kind.
+    /// </summary>
+    public static string? ReadChangeMark(RespClient client) =>
+        FindInfoField(client, "server", "server_name") == "kvstore"
+            ? FindInfoField(client, "replication", "master_repl_offset") // Redis's offset also counts its pings.
+            : FindInfoField(client, "persistence", "rdb_changes_since_last_save");
 
     /// <summary>Returns the value of a field of <c>INFO</c>, or null if there is none.</summary>
     public static string? FindInfoField(RespClient client, string section, string field) =>
@@ -81,17 +76,12 @@ internal static class KeyReader
     }
 
     /// <summary>Returns the names of all keys in the selected database, one <c>SCAN</c> page at a time.</summary>
-    public static IEnumerable<ReadOnlyMemory<byte>[]> ScanNames(RespClient client)
-    {
-        var cursor = "0";
-        do
-        {
-            var page = client.ExecuteOrThrow("SCAN", cursor, "COUNT", $"{ScanCount}").Items!;
-            cursor = page[0].ToText();
-            yield return Array.ConvertAll(page[1].Items!, name => name.Text);
-        }
-        while (cursor != "0");
-    }
+    public static IEnumerable<ReadOnlyMemory<byte>[]> ScanNames(RespClient client) =>
+        ScanNames(command => client.ExecuteOrThrow(command.Split(' ')));
+
+    /// <inheritdoc cref="ScanNames(RespClient)"/>
+    public static IEnumerable<ReadOnlyMemory<byte>[]> ScanNames(TargetConnection connection) =>
+        ScanNames(connection.SendOrThrow);
 
     /// <summary>Reads the named keys in one pipeline. The result has null for each key that does not exist.</summary>
     /// <exception cref="IOException">The user lacks permission to read a key.</exception>
@@ -164,6 +154,18 @@ internal static class KeyReader
         }
 
         return ttl.Number < 0 ? 0 : DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() + ttl.Number;
+    }
+
+    private static IEnumerable<ReadOnlyMemory<byte>[]> ScanNames(Func<string, Reply> execute)
+    {
+        var cursor = "0";
+        do
+        {
+            var page = execute($"SCAN {cursor} COUNT {ScanCount}").Items!;
+            cursor = page[0].ToText();
+            yield return Array.ConvertAll(page[1].Items!, name => name.Text);
+        }
+        while (cursor != "0");
     }
 
     private static void ThrowIfDenied(Reply reply)

@@ -47,7 +47,7 @@ internal sealed class KeyVerifier(KeyVerifier.Reread reread)
         foreach (var key in different)
         {
             var reason = changedNames.Contains(GetName(key))
-                ? "it kept changing; stop writing to the source and run the import again"
+                ? "it kept changing; stop writing to the source and run the command again"
                 : "the target accepts it, but then returns another value or expiry time";
             _missing.Enqueue(ReportItem.ForKey(key, reason));
         }

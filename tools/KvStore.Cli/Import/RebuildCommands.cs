@@ -107,11 +107,9 @@ internal static class RebuildCommands
                 yield return Command("XGROUP", "CREATECONSUMER", key, group.Name, consumer);
             }
 
-            foreach (var (id, pending) in group.PendingEntries)
+            foreach (var command in CreateForPendingEntries(key, group))
             {
-                yield return Command(
-                    "XCLAIM", key, group.Name, pending.Consumer.Memory, 0, id,
-                    "TIME", pending.DeliveryTimeMs, "RETRYCOUNT", pending.DeliveryCount, "FORCE", "JUSTID");
+                yield return command;
             }
         }
 
@@ -150,6 +148,31 @@ internal static class RebuildCommands
         foreach (var id in idempotency.Ids.Where(id => entryIds.Contains(id.EntryId)))
         {
             yield return Command("XIDMPRECORD", key, id.Producer, id.Id, id.EntryId);
+        }
+    }
+
+    // Only a consumer can claim an entry, so one that XNACK has released is claimed and released again. A server that
+    // lacks XNACK rejects the key, but keeps the entry pending.
+    private static IEnumerable<ReadOnlyMemory<byte>[]> CreateForPendingEntries(
+        ReadOnlyMemory<byte> key, RdbConsumerGroup group)
+    {
+        var standIn = group.Consumers is [var first, ..] ? first.Name : Encode("import");
+        var hasUnnamedConsumer = group.Consumers.Exists(consumer => consumer.Name.IsEmpty);
+        foreach (var (id, pending) in group.PendingEntries)
+        {
+            var isReleased = pending.Consumer.IsEmpty && !hasUnnamedConsumer;
+            yield return Command(
+                "XCLAIM", key, group.Name, isReleased ? standIn : pending.Consumer.Memory, 0, id,
+                "TIME", pending.DeliveryTimeMs, "RETRYCOUNT", pending.DeliveryCount, "FORCE", "JUSTID");
+            if (isReleased)
+            {
+                yield return Command("XNACK", key, group.Name, "FAIL", "IDS", 1, id);
+            }
+        }
+
+        if (group is { Consumers.Count: 0, PendingEntries.Count: > 0 })
+        {
+            yield return Command("XGROUP", "DELCONSUMER", key, group.Name, standIn);
         }
     }
 

@@ -18,17 +18,11 @@ internal sealed class ReplicationClient : IDisposable
     // Redis disconnects a replica that stops sending acknowledgements.
     private static readonly TimeSpan AckInterval = TimeSpan.FromSeconds(1);
 
-    private static readonly HashSet<string> UncountedCommands = new(StringComparer.OrdinalIgnoreCase)
-    {
-        "PING", "REPLCONF", "SELECT", "MULTI", "EXEC", "PUBLISH", "SPUBLISH", "DEL", "UNLINK", "HDEL",
-    };
-
     private readonly RespClient _client;
     private readonly int _eofMarkerLength;
     private readonly long _snapshotOffset; // The source's replication offset at the time of the snapshot.
     private readonly Timer _ackTimer;
     private long _appliedOffset;
-    private long _writeCount;
     private WriteForwarder? _forwarder;
 
     /// <summary>Requests a full resynchronization and waits until the snapshot starts to arrive.</summary>
@@ -70,11 +64,8 @@ internal sealed class ReplicationClient : IDisposable
     /// <summary>The forwarding loop. Once started, it ends only by faulting, when either side is lost.</summary>
     public Task Forwarding { get; private set; } = Task.CompletedTask;
 
-    /// <inheritdoc cref="WriteForwarder.SkippedCount"/>
-    public int SkippedCount => _forwarder?.SkippedCount ?? 0;
-
-    /// <summary>How many writes the source has sent so far, without the deletions that an expiry also sends.</summary>
-    public long WriteCount => Interlocked.Read(ref _writeCount);
+    /// <inheritdoc cref="WriteForwarder.WriteCount"/>
+    public long WriteCount => _forwarder?.WriteCount ?? 0;
 
     /// <summary>The replication offset up to which the source's writes have been sent to the target.</summary>
     private long AppliedOffset => Interlocked.Read(ref _appliedOffset);
@@ -96,7 +87,8 @@ internal sealed class ReplicationClient : IDisposable
     /// <exception cref="AggregateException"><see cref="Forwarding"/> has failed.</exception>
     public void WaitForCatchUp(RespClient source)
     {
-        var sourceOffset = KeyReader.ReadInfoNumber(source, "replication", "master_repl_offset");
+        var sourceOffset = long.Parse(
+            KeyReader.FindInfoField(source, "replication", "master_repl_offset")!, CultureInfo.InvariantCulture);
         while (AppliedOffset < sourceOffset)
         {
             Forwarding.Wait(CatchUpPollInterval);
@@ -121,12 +113,11 @@ internal sealed class ReplicationClient : IDisposable
             var commandStart = input.Position;
             var line = input.ReadLine(); // An empty line is a keepalive.
             var arguments = line.Length == 0 ? null : _client.ReadValue(line).Items;
-            if (arguments is [var name, ..] && !UncountedCommands.Contains(name.ToText()))
+            if (input.Position - commandStart > MaxCommandBytes)
             {
-                Interlocked.Increment(ref _writeCount);
+                forwarder.CountWrite();
             }
-
-            if (arguments is { Length: > 0 } && input.Position - commandStart <= MaxCommandBytes)
+            else if (arguments is { Length: > 0 })
             {
                 forwarder.Add(Array.ConvertAll(arguments, argument => argument.Text));
             }

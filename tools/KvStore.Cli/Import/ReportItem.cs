@@ -4,7 +4,7 @@ using KvStore.Storage;
 
 namespace KvStore.Cli.Import;
 
-/// <summary>A key, a database or a function library that an <see cref="CopyReport"/> lists.</summary>
+/// <summary>A key, a database or a function library that a <see cref="CopyReport"/> lists.</summary>
 /// <param name="Database">The number of the database, or null for something outside the databases.</param>
 /// <param name="Reason">Why the item is listed.</param>
 internal sealed record ReportItem(int? Database, string Reason)

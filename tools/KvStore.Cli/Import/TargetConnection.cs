@@ -60,7 +60,8 @@ internal sealed class TargetConnection(IWriteTarget target, CancellationToken ca
 
             if (error.StartsWith("MOVED ", StringComparison.Ordinal))
             {
-                throw new IOException($"Slots of the target {target} have moved meanwhile. Run the command again.");
+                throw new IOException(
+                    $"Slots of the target {target} have moved or failed over meanwhile. Run the command again.");
             }
 
             // Every further key would be refused too, and one that is rebuilt in several commands would be cut short.
@@ -80,6 +81,13 @@ internal sealed class TargetConnection(IWriteTarget target, CancellationToken ca
             Thread.Sleep(RetryInterval);
         }
     }
+
+    /// <summary>Sends a command of space-separated words like <c>Send</c>, and returns its reply.</summary>
+    /// <exception cref="IOException">The reply is an error.</exception>
+    public Reply SendOrThrow(string command) => Send(RespClient.Command(command))[0] is var reply
+        && reply.Kind != ReplyKind.Error
+            ? reply
+            : throw new IOException($"{target} rejected {command.Split(' ')[0]}: {reply.ToText()}");
 
     /// <summary>Sends a command that cleans up once, even after cancellation. Ignores failure.</summary>
     public void SendBestEffort(ReadOnlyMemory<byte>[] command)

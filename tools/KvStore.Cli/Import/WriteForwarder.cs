@@ -5,7 +5,7 @@ namespace KvStore.Cli.Import;
 
 /// <summary>
 /// Sends the commands of a replication stream to the target in batches, translated by a <see cref="DatabaseMap"/>. Not
-/// thread-safe, except for <see cref="SkippedCount"/>.
+/// thread-safe, except for <see cref="WriteCount"/>.
 /// </summary>
 /// <remarks>
 /// <para>
@@ -30,15 +30,18 @@ internal sealed class WriteForwarder(
     private readonly List<(int Database, ReadOnlyMemory<byte>[] Command)> _batch = [];
     private long _batchBytes;
     private int? _selected = databases.ToTarget(streamDatabase); // The target's database for the stream's current one.
-    private int _skippedCount;
+    private long _writeCount;
 
     /// <summary>The source, if it is one master of a cluster. A flush then deletes only its own keys.</summary>
     public ClusterMaster? SourceMaster { get; init; }
 
     public bool IsBatchFull => _batch.Count >= MaxBatchCommands || _batchBytes > MaxBatchBytes;
 
-    /// <summary>How many commands have been left to verification so far.</summary>
-    public int SkippedCount => Volatile.Read(ref _skippedCount);
+    /// <summary>
+    /// Grows with each command that brings data into a database that is copied, whether it is forwarded or left to
+    /// verification. Deletions do not count, because Redis sends the same commands for an expiry.
+    /// </summary>
+    public long WriteCount => Interlocked.Read(ref _writeCount);
 
     private ExactlyOnceWriter Writer => field ??= new ExactlyOnceWriter(_shards[0].Connection);
 
@@ -70,7 +73,11 @@ internal sealed class WriteForwarder(
             case "FLUSHDB" when _selected is { } database:
                 Clear(database);
                 break;
+            case "DEL" or "UNLINK" or "HDEL" or "PUBLISH" or "SPUBLISH" when _selected is { } database:
+                Append(database, command);
+                break;
             case var _ when _selected is { } database:
+                CountWrite();
                 Append(database, command);
                 break;
         }
@@ -90,13 +97,16 @@ internal sealed class WriteForwarder(
 
             foreach (var commands in writes.SelectMany(ShardRouting.Split).GroupBy(FindConnection))
             {
-                Interlocked.Add(ref _skippedCount, ShardRouting.Send(commands.Key, [.. commands]));
+                Interlocked.Add(ref _writeCount, ShardRouting.Send(commands.Key, [.. commands]));
             }
         }
 
         _batch.Clear();
         _batchBytes = 0;
     }
+
+    /// <summary>Adds a command to <see cref="WriteCount"/>.</summary>
+    public void CountWrite() => Interlocked.Increment(ref _writeCount);
 
     public void Dispose() => _shards.ForEach(shard => shard.Connection.Dispose());
 
@@ -109,13 +119,14 @@ internal sealed class WriteForwarder(
         switch (_selected, ToTarget(command[2]))
         {
             case ({ } from, { } to):
+                CountWrite();
                 Execute(from, command[0], command[1], RdbReader.FormatInteger(to));
                 break;
             case ({ } from, null):
                 Append(from, RespClient.Command("DEL", command[1]));
                 break;
             case (null, not null):
-                Skip();
+                CountWrite();
                 break;
         }
     }
@@ -133,6 +144,11 @@ internal sealed class WriteForwarder(
             }
         }
 
+        if (destination is not null)
+        {
+            CountWrite();
+        }
+
         switch (_selected, destination)
         {
             case ({ } from, { } to) when from == to:
@@ -140,13 +156,9 @@ internal sealed class WriteForwarder(
                 break;
             case (not null, { } to) when target.HasSlots && ShardRouting.FindStrandedKey(command) is { } key:
                 Append(to, RespClient.Command("DEL", key));
-                Skip();
                 break;
             case ({ } from, not null):
                 Execute(from, command);
-                break;
-            case (null, not null):
-                Skip();
                 break;
         }
     }
@@ -166,7 +178,7 @@ internal sealed class WriteForwarder(
                 Clear(database);
             }
 
-            Skip();
+            CountWrite();
         }
     }
 
@@ -221,8 +233,6 @@ internal sealed class WriteForwarder(
             }
         }
     }
-
-    private void Skip() => Interlocked.Increment(ref _skippedCount);
 
     private TargetConnection FindConnection(ReadOnlyMemory<byte>[] command) =>
         _shards.Find(shard => shard.Shard.Owns(ShardRouting.GetKey(command).Span)).Connection;

@@ -44,9 +44,11 @@ internal sealed class CommandDescription
         ("fast", CommandFlags.Fast, ""),
         ("no_auth", CommandFlags.NoAuth, ""),
         ("no_mandatory_keys", CommandFlags.None, "eval eval_ro evalsha evalsha_ro fcall fcall_ro"),
+        ("no_async_loading", CommandFlags.None, "sync"),
+        ("no_multi", CommandFlags.None, "sync"),
         ("movablekeys", CommandFlags.MovableKeys, ""),
         ("allow_busy", CommandFlags.None,
-            "auth discard function|kill function|stats hello multi quit reset script|kill unwatch watch"),
+            "auth discard function|kill function|stats hello multi quit replconf reset script|kill unwatch watch"),
     ];
 
     private CommandDescription(

@@ -8,8 +8,8 @@ using static KvStore.Commands.CommandFlags;
 namespace KvStore.Node.Redis;
 
 /// <summary>
-/// The commands that send the data as an RDB file: Redis's <c>SYNC</c> for <c>redis-cli --rdb</c>, and <c>EXPORT</c> for
-/// <c>kvstore export</c>. As in Redis, permission to run them covers all keys.
+/// The commands that send the data as an RDB file: Redis's <c>SYNC</c> for <c>redis-cli --rdb</c>, and <c>EXPORT</c>
+/// for <c>kvstore export</c>. As in Redis, permission to run them covers all keys.
 /// </summary>
 internal static class ExportCommands
 {
@@ -52,7 +52,7 @@ internal static class ExportCommands
         return Reply.Ok;
     }
 
-    /// <summary><c>SYNC</c>. Like a diskless transfer in Redis, it puts a random mark before and after the file.</summary>
+    /// <summary><c>SYNC</c>. As in Redis's diskless transfer, a random mark precedes and follows the file.</summary>
     private static async Task<Reply> SyncAsync(RedisConnection connection, Arguments request)
     {
         var options = connection.SyncOptions;
@@ -65,7 +65,7 @@ internal static class ExportCommands
         {
             var export = options.HasFlag(SyncOptions.FunctionsOnly)
                 ? RdbExport.OfFunctions(view)
-                : RdbExport.OfAll(view, format: null, transfer.Canceled);
+                : RdbExport.OfAll(view, format: null);
             transfer.EndKeepAlives();
             transfer.Send([.. "$EOF:"u8, .. mark, .. "\r\n"u8]);
             export.WriteTo(transfer.Send);
@@ -77,8 +77,8 @@ internal static class ExportCommands
     }
 
     /// <summary>
-    /// <c>EXPORT [FORMAT name | AFTER index]</c>. It sends an <see cref="ExportHeader"/>, then pairs of the number of keys
-    /// so far and a piece of the file, and then <c>OK</c> or an error. Empty lines can precede each of these.
+    /// <c>EXPORT [FORMAT name | AFTER index]</c>. It sends an <see cref="ExportHeader"/>, then pairs of the number of
+    /// keys so far and a piece of the file, and then <c>OK</c> or an error. Empty lines can precede each of these.
     /// </summary>
     private static async Task<Reply> ExportAsync(RedisConnection connection, Arguments request)
     {
@@ -96,7 +96,7 @@ internal static class ExportCommands
         {
             var changes = after is { } index ? ChangedKeys.Find(view, index, log, connection.Server.Store.Log) : null;
             var export = changes is null
-                ? RdbExport.OfAll(view, format, transfer.Canceled)
+                ? RdbExport.OfAll(view, format)
                 : RdbExport.OfChanges(view, changes);
             transfer.SendReply(ExportHeader.Create(view, export, changes).ToReply());
             export.WriteTo(piece => transfer.SendReply(new Reply[] { export.WrittenKeyCount, piece.ToArray() }));
@@ -104,7 +104,7 @@ internal static class ExportCommands
         return error ?? Reply.Ok;
     }
 
-    // Unlike that of an AsyncCommand, the handler has the connection's output to itself while it runs.
+    // Unlike that of an AsyncCommand, the handler writes to the output itself, so no other reply may be pending.
     private sealed class FileCommand(string name, int arity, AsyncHandler handler)
         : Command(name, arity, Admin | NoScript | NoMulti, AclCategories.None, KeySpec.None), IExecutableCommand
     {
@@ -112,9 +112,17 @@ internal static class ExportCommands
         {
             await connection.Output.DrainAsync(drainAll: true);
             await connection.Output.SendAsync();
-            var reply = await handler(connection, request);
-            connection.Relay?.IsReplySecret = true; // A receipt would have only the end of the reply.
-            connection.Replies.Add(reply);
+            connection.IsExporting = true;
+            try
+            {
+                var reply = await handler(connection, request);
+                connection.Relay?.IsReplySecret = true; // A receipt would have only the end of the reply.
+                connection.Replies.Add(reply);
+            }
+            finally
+            {
+                connection.IsExporting = false;
+            }
         }
     }
 }

@@ -27,11 +27,10 @@ internal sealed class ExportTransfer(RedisConnection connection) : IDisposable
 
     private volatile bool _sendsKeepAlives = true;
 
-    /// <summary>Canceled when the producer has to stop.</summary>
-    public CancellationToken Canceled => _canceled.Token;
-
     /// <summary>Whether the client has been sent anything but empty lines.</summary>
     public bool HasSent { get; private set; }
+
+    private CancellationToken Canceled => _canceled.Token;
 
     /// <summary>Opens a state that has every write which a read would see now, and sends what is produced.</summary>
     /// <param name="after">The index after which the producer reads the log; null if it reads none.</param>
@@ -61,6 +60,7 @@ internal sealed class ExportTransfer(RedisConnection connection) : IDisposable
             var (openedView, openedLog) = await OpenAsync(Math.Max(read.Number, after ?? 0), after);
             using var view = openedView;
             using var log = openedLog;
+            view.CancellationToken = Canceled;
             await SendAllAsync(() => produce(view, log));
             return null;
         }
@@ -70,7 +70,7 @@ internal sealed class ExportTransfer(RedisConnection connection) : IDisposable
         }
         catch (StorageException e)
         {
-            return Reply.Error($"TRYAGAIN {e.Message}");
+            return Reply.Error($"{(e is CorruptionException ? "ERR" : "TRYAGAIN")} {e.Message}");
         }
         catch (OperationCanceledException)
         {
@@ -101,7 +101,7 @@ internal sealed class ExportTransfer(RedisConnection connection) : IDisposable
 
     private static Reply ReadLatestIndex(Transaction txn, Arguments request)
     {
-        _ = txn.Keyspace.Count();
+        _ = txn.Keyspace;
         return txn.ReadPosition.Index;
     }
 
@@ -113,7 +113,15 @@ internal sealed class ExportTransfer(RedisConnection connection) : IDisposable
             CommandException.ThrowIf(
                 replica.Raft.ApplicableIndex < minIndex, $"TRYAGAIN This node has not committed index {minIndex}.");
             var view = replica.Views.OpenCommittedView();
-            return (view, after is { } index ? replica.Views.OpenCommittedLog(index + 1, view.Index) : null);
+            try
+            {
+                return (view, after is { } index ? replica.Views.OpenCommittedLog(index + 1, view.Index) : null);
+            }
+            catch
+            {
+                view.Dispose();
+                throw;
+            }
         });
 
     private void Enqueue(ReadOnlyMemory<byte> piece) =>

@@ -1,3 +1,4 @@
+using System.Net;
 using KvStore.Client;
 using KvStore.Node.Configuration;
 using KvStore.Node.Execution;
@@ -230,7 +231,10 @@ internal sealed partial class ShardMonitor(
         }
         catch (Exception e) when (e is NodeException or OperationCanceledException or FormatException)
         {
-            var isUnreachable = e is NodeException { IsTransient: true } or OperationCanceledException;
+            // A proxy or a load balancer can answer for a shard that does not.
+            var isUnreachable = e is OperationCanceledException
+                or NodeException { IsTransient: true }
+                or NodeException { StatusCode: HttpStatusCode.BadGateway or HttpStatusCode.GatewayTimeout };
             return previous with
             {
                 Error = e.Message,

@@ -21,12 +21,4 @@ public sealed class FuzzTests
         // Samples that a change of the format has made invalid would test nothing but the first check.
         Assert.InRange(acceptedCount, Seeds / 20, Seeds - 1);
     }
-
-    [Fact]
-    public async Task A_consumer_that_was_last_seen_before_1970_survives_a_second_round_trip()
-    {
-        await using var target = await FuzzTarget.StartAsync("restore");
-
-        Assert.True(await target.RunSeedAsync(1_901_729_984));
-    }
 }

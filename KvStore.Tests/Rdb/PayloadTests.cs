@@ -49,6 +49,24 @@ public sealed class PayloadTests
         Assert.Equal(harness.Run("XPENDING", "s", "g"), harness.Run("XPENDING", "copy", "g"));
     }
 
+    // The payload's version has no time of the last activity, so the time at which it was seen stands in.
+    [Fact]
+    public void A_consumer_that_was_last_seen_before_1970_was_never_active_and_survives_a_second_round_trip()
+    {
+        using var harness = new CommandHarness();
+        harness.Run("XGROUP", "CREATE", "s", "g", "0", "MKSTREAM");
+        harness.Run("XGROUP", "CREATECONSUMER", "s", "g", "c");
+        var dump = harness.Execute("DUMP", "s").Text.ToArray();
+        var body = dump.AsSpan(1..^10);
+        BitConverter.TryWriteBytes(body[body.IndexOf(BitConverter.GetBytes(harness.NowMs))..], -5L);
+
+        Assert.Equal("+OK", Restore(harness, "a", RdbPayload.Wrap(dump[0], body, version: 10)));
+        Assert.Equal("+OK", Restore(harness, "b", harness.Execute("DUMP", "a").Text.ToArray()));
+
+        Assert.EndsWith("inactive :-1", harness.Run("XINFO", "CONSUMERS", "a", "g"), StringComparison.Ordinal);
+        Assert.Equal(harness.Execute("DUMP", "a").Text.ToArray(), harness.Execute("DUMP", "b").Text.ToArray());
+    }
+
     [Theory]
     [InlineData("Redis 8.8: array", "Unsupported data type: array")]
     [InlineData("Redis 8.8: vector set", "Unsupported data type: module type vectorset")]

@@ -34,6 +34,9 @@ public static class FormatVersions
     /// <summary>The first format whose members can be read replicas, and have zones.</summary>
     public const int ReadReplicas = 10;
 
+    /// <summary>The first format whose followers report which keys they have read.</summary>
+    public const int IdleTimes = 10;
+
     /// <summary>The latest format that this release can read.</summary>
     public const int Latest = 10;
 }

@@ -73,7 +73,7 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
                 continue;
             }
 
-            var current = Precondition.WithVersion(txn, txn.Read(write.Key));
+            var current = Precondition.WithVersion(txn, txn.ReadForUpdate(write.Key));
             if (write.Precondition.IsSatisfiedBy(current, shard))
             {
                 continue;

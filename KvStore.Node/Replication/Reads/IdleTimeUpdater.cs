@@ -4,7 +4,7 @@ namespace KvStore.Node.Replication;
 
 /// <summary>
 /// Keeps the leader's <see cref="IdleTimes"/> current. A follower's uses of keys travel with a request for a read
-/// index, and stay on the follower until a leader has responded.
+/// index, and stay on the follower until such a request has succeeded.
 /// </summary>
 internal sealed class IdleTimeUpdater(IdleTimes idleTimes, StateMachine state, ReadIndexClient readIndexes)
 {
@@ -15,7 +15,7 @@ internal sealed class IdleTimeUpdater(IdleTimes idleTimes, StateMachine state, R
     {
         if (status.IsLeader)
         {
-            idleTimes.Update(status.Term, state.LogTail.Catalog.Slots);
+            idleTimes.Update(status.Term, state.LogTail.Catalog.Slots, seesAllUses: status.Peers.All(CanReport));
         }
         else if (!_isReporting && idleTimes.TakeReport() is { Count: > 0 } report)
         {
@@ -27,6 +27,9 @@ internal sealed class IdleTimeUpdater(IdleTimes idleTimes, StateMachine state, R
                 idleTimeReport: report);
         }
     }
+
+    // Any other peer may be answering stale reads of which the leader does not hear.
+    private static bool CanReport(PeerStatus peer) => peer is { State: "healthy", Format: >= FormatVersions.IdleTimes };
 
     private void OnReported(IReadOnlyList<ulong> report, ReadOutcome outcome)
     {

@@ -1,3 +1,4 @@
+using System.Net;
 using KvStore.Node.Replication;
 using KvStore.Storage;
 using Microsoft.Extensions.DependencyInjection;
@@ -56,6 +57,27 @@ public sealed class ClusterIdleTimeTests : IAsyncLifetime
         updater.Update(status);
 
         await Eventually.IsTrueAsync("the refused report to return", () => Task.FromResult(uses.TakeReport() is [_]));
+    }
+
+    [Fact]
+    public async Task No_key_is_idle_while_a_follower_cannot_report_its_reads()
+    {
+        await _cluster.PauseReplicationAsync("follower1");
+        Assert.Equal("$1 v", await _cluster["follower1"].ExecuteAsync("GET k"));
+
+        await WaitUntilUsedAsync();
+
+        _time.Advance(TimeSpan.FromHours(1));
+        Assert.Equal(":0", await _cluster.Leader.ExecuteAsync("OBJECT IDLETIME k"));
+    }
+
+    [Fact]
+    public async Task A_conditional_HTTP_write_that_fails_counts()
+    {
+        (await _cluster.Leader.Client.PostAsync("/keys", new { key = "k", value = "w", if_none_match = "*" }))
+            .AssertProblem(HttpStatusCode.PreconditionFailed);
+
+        Assert.Equal(":0", await _cluster.Leader.ExecuteAsync("OBJECT IDLETIME k"));
     }
 
     [Fact]

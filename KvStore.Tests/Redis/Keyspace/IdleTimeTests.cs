@@ -95,6 +95,26 @@ public sealed class IdleTimeTests : IDisposable
         Assert.Equal(0, _idleTimes.GetIdleSeconds(hash, term: 1, movedBack));
     }
 
+    [Fact]
+    public void Reports_are_small_and_busy_keys_do_not_crowd_out_the_others()
+    {
+        var follower = new IdleTimes(_time);
+        var reported = new HashSet<ulong>();
+        for (var i = 0; i < 8; i++)
+        {
+            for (var hash = 0ul; hash < 1 << 20; hash += 32)
+            {
+                follower.Record(hash);
+            }
+
+            var report = follower.TakeReport();
+            Assert.Equal(32 << 10, report.Count * sizeof(ulong));
+            reported.UnionWith(report);
+        }
+
+        Assert.Equal((1 << 20) / 32, reported.Count);
+    }
+
     // The documentation has these numbers.
     [Fact]
     public void Of_a_hundred_thousand_keys_in_use_none_is_idle_and_they_hide_9_percent_of_the_idle_ones()
@@ -104,7 +124,11 @@ public sealed class IdleTimeTests : IDisposable
         var used = CreateHashes("used");
         used.ForEach(follower.Record);
 
-        _idleTimes.AddReport(follower.TakeReport());
+        for (var i = 0; i < 8; i++)
+        {
+            _idleTimes.AddReport(follower.TakeReport());
+        }
+
         Wait(seconds: 7);
 
         Assert.Equal([7], used.Select(GetIdleSeconds).Distinct());

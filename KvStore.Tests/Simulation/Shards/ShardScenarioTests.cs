@@ -65,6 +65,7 @@ public sealed class ShardScenarioTests
     [Theory]
     [InlineData(null, true)]
     [InlineData(HttpStatusCode.ServiceUnavailable, true)]
+    [InlineData(HttpStatusCode.BadGateway, true)]
     [InlineData(HttpStatusCode.Unauthorized, false)]
     public void Only_a_shard_that_stays_unreachable_has_failed(HttpStatusCode? status, bool hasFailed)
     {

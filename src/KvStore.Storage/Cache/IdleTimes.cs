@@ -13,8 +13,8 @@ namespace KvStore.Storage;
 /// turns those bits into times, and a follower sends them to the leader.
 /// </para>
 /// <para>
-/// A leader knows nothing of the uses before its term, nor of those on the shard from which a slot has come. So when
-/// the term or the owner of a slot changes, every key counts as used.
+/// A leader knows nothing of the uses before its term, on the shard from which a slot has come, or on a follower that
+/// it does not hear. In each of these cases, every key counts as used.
 /// </para>
 /// </remarks>
 public sealed class IdleTimes(TimeProvider time)
@@ -22,27 +22,34 @@ public sealed class IdleTimes(TimeProvider time)
     private const int BucketCount = 1 << 20;
     private const int BitsPerWord = 32;
     private const int WordCount = BucketCount / BitsPerWord;
+    private const int MaxReportWords = 4_096; // A report is repeated until it is answered, also over a slow link.
     private const int TicksPerSecond = 10; // A time of 32 bits lasts for 13 years.
 
     private readonly long _createdAt = time.GetTimestamp();
     private readonly uint[] _used = new uint[WordCount];
     private readonly Lock _gate = new(); // Guards the fields below, and the clearing of bits.
     private uint[]? _usedAtTicks; // By bucket. Null until this node leads.
-    private Period? _period; // Null unless this node leads.
+    private Period? _period; // Null unless this node leads, and sees all uses.
+    private int _reportStart; // The word after the last report, so that busy words do not crowd out the others.
 
     private double NowTicks => time.GetElapsedTime(_createdAt).TotalSeconds * TicksPerSecond;
 
     /// <summary>On the leader, gives the uses since the last call the current time.</summary>
     /// <param name="term">The term in which this node leads.</param>
     /// <param name="slots">The latest slot map; null without shards.</param>
-    public void Update(long term, SlotMap? slots)
+    /// <param name="seesAllUses">Whether every other member can report. If not, there are no estimates.</param>
+    public void Update(long term, SlotMap? slots, bool seesAllUses = true)
     {
         lock (_gate)
         {
             // The time is taken after the bits, and is rounded up, so that no use is later than it.
-            var words = TakeWords();
+            var words = TakeWords(start: 0, maxCount: WordCount);
             var nowTicks = (uint)Math.Ceiling(NowTicks);
-            if (_period?.Covers(term, slots) != true)
+            if (!seesAllUses)
+            {
+                _period = null;
+            }
+            else if (_period?.Covers(term, slots) != true)
             {
                 _period = new Period(term, slots?.Ranges ?? [], nowTicks);
             }
@@ -59,17 +66,19 @@ public sealed class IdleTimes(TimeProvider time)
         }
     }
 
-    /// <summary>On any other node, removes the uses since the last call. The node then has no estimates.</summary>
+    /// <summary>On any other node, removes some of the uses. The node then has no estimates.</summary>
     /// <returns>
-    /// A report for <see cref="AddReport"/>, of at most 256 KiB. Each element has the index of a word of the bitmap in
-    /// its upper half, and that word in its lower half. Nodes send these to each other.
+    /// A report for <see cref="AddReport"/>, of at most 32 KiB. Each element has the index of a word of the bitmap in
+    /// its upper half, and that word in its lower half. Every use is in one of the next nine reports.
     /// </returns>
     public IReadOnlyList<ulong> TakeReport()
     {
         lock (_gate)
         {
             _period = null;
-            return TakeWords();
+            var words = TakeWords(_reportStart, MaxReportWords);
+            _reportStart = words.Count < MaxReportWords ? 0 : (GetIndex(words[^1]) + 1) % WordCount;
+            return words;
         }
     }
 
@@ -125,13 +134,15 @@ public sealed class IdleTimes(TimeProvider time)
         }
     }
 
-    private List<ulong> TakeWords()
+    private List<ulong> TakeWords(int start, int maxCount)
     {
         var words = new List<ulong>();
-        for (var index = 0; _used.AsSpan(index).IndexOfAnyExcept(0u) is >= 0 and var offset; index++)
+        var index = start;
+        while (words.Count < maxCount && _used.AsSpan(index).IndexOfAnyExcept(0u) is >= 0 and var offset)
         {
             index += offset;
             words.Add(((ulong)index << BitsPerWord) | Interlocked.Exchange(ref _used[index], 0));
+            index++;
         }
 
         return words;

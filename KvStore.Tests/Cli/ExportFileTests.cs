@@ -45,7 +45,7 @@ public sealed class ExportFileTests : IAsyncLifetime, IDisposable
         var result = (await ExportAsync("--format", format)).AssertSuccess();
 
         Assert.StartsWith("Exported 17 keys at index ", result.Output, StringComparison.Ordinal);
-        Assert.Contains("17 of 17 keys exported", result.Error, StringComparison.Ordinal);
+        Assert.Contains("17 keys exported", result.Error, StringComparison.Ordinal);
         Assert.Equal(magic, Encoding.ASCII.GetString(await File.ReadAllBytesAsync(FilePath), 0, magic.Length));
         await RunAsync(Port, "FLUSHALL", "FUNCTION FLUSH");
         (await KvStoreCli.RunAsync("import", FilePath, "--to", _cluster.Leader.RedisAddress)).AssertSuccess();

@@ -5,9 +5,9 @@ namespace KvStore.Rdb;
 
 /// <summary>Describes the file of an <see cref="RdbExport"/>. It starts the reply to <c>EXPORT</c>.</summary>
 /// <param name="Index">The log index whose values the file has.</param>
-/// <param name="KeyCount">The number of keys, if the file has all; otherwise 0.</param>
+/// <param name="EstimatedKeyCount">About how many keys the file has, if it has all; otherwise 0.</param>
 /// <param name="Slots">The slots that the shard owned at that index; null without shards.</param>
-public sealed record ExportHeader(long Index, RdbFormat Format, long KeyCount, SlotSet? Slots)
+public sealed record ExportHeader(long Index, RdbFormat Format, long EstimatedKeyCount, SlotSet? Slots)
 {
     private const int ItemCount = 8;
 
@@ -27,7 +27,7 @@ public sealed record ExportHeader(long Index, RdbFormat Format, long KeyCount, S
     public static ExportHeader Create(StateView view, RdbExport export, ChangedKeys? changes = null)
     {
         var slots = view.Catalog.Slots is { } map ? new SlotSet(map.Owns) : null;
-        var header = new ExportHeader(view.Index, export.Format, export.KeyCount, slots);
+        var header = new ExportHeader(view.Index, export.Format, export.EstimatedKeyCount, slots);
         return changes is null ? header : header with
         {
             ResumeIndex = changes.Index,
@@ -48,7 +48,7 @@ public sealed record ExportHeader(long Index, RdbFormat Format, long KeyCount, S
 
         var slots = items[3].Kind == ReplyKind.Null ? null : SlotSet.Parse(items[3].ToText());
         var deleted = (items[7].Items ?? []).Chunk(2);
-        return new(Index: items[0].Number, format, KeyCount: items[2].Number, slots)
+        return new(Index: items[0].Number, format, EstimatedKeyCount: items[2].Number, slots)
         {
             ResumeIndex = items[4].Number,
             HasFunctions = items[5].Number != 0,
@@ -62,7 +62,7 @@ public sealed record ExportHeader(long Index, RdbFormat Format, long KeyCount, S
     {
         Index,
         Format.Name,
-        KeyCount,
+        EstimatedKeyCount,
         Slots is null ? Reply.Null : Slots.ToString(),
         ResumeIndex,
         HasFunctions ? 1 : 0,

@@ -8,84 +8,60 @@ namespace KvStore.Rdb;
 /// Writes the keys and the function libraries of a <see cref="StateView"/> as an RDB file. It holds one string or
 /// stream node in memory at a time. One thread at a time may use it.
 /// </summary>
-/// <remarks>
-/// A file starts with its version, and a server refuses all of it for one key that the version cannot hold. So a first
-/// pass over the keys chooses or checks the format, before anything is written.
-/// </remarks>
 public sealed class RdbExport
 {
     private const int MaxNamedKeys = 20;
 
     private readonly StateView _view;
     private readonly Func<int, IEnumerable<StateRow>> _getRows;
-    private readonly (long Keys, long Expiring)[] _counts = new (long, long)[DatabaseCatalog.DatabaseCount];
     private readonly bool _hasFunctions;
+    private readonly bool _hasAllKeys;
     private long _writtenKeyCount;
 
-    private RdbExport(StateView view, Func<int, IEnumerable<StateRow>> getRows, bool hasFunctions)
+    private RdbExport(StateView view, RdbFormat format, Func<int, IEnumerable<StateRow>>? getRows, bool hasFunctions)
     {
         _view = view;
-        _getRows = getRows;
+        Format = format;
+        _getRows = getRows ?? (database => view.Rows(database));
+        _hasAllKeys = getRows is null;
         _hasFunctions = hasFunctions;
     }
 
     /// <summary>The format of the file.</summary>
-    public RdbFormat Format { get; private set; } = RdbFormat.Latest;
+    public RdbFormat Format { get; }
 
-    /// <summary>The number of keys in an export <see cref="OfAll"/>; otherwise 0.</summary>
-    public long KeyCount => _counts.Sum(count => count.Keys);
+    /// <summary>About how many keys an export <see cref="OfAll"/> will write; otherwise 0.</summary>
+    public long EstimatedKeyCount => Databases.Sum(database => EstimateCounts(database).Keys);
 
     /// <summary>The number of keys that have been written so far. Any thread may read it.</summary>
     public long WrittenKeyCount => Volatile.Read(ref _writtenKeyCount);
 
-    /// <summary>Prepares a file with all data, which takes a pass over the keys.</summary>
-    /// <param name="format">Null for the oldest of Redis's formats that holds all keys.</param>
-    /// <exception cref="RdbException">The format cannot hold some keys. The message names them.</exception>
+    private static IEnumerable<int> Databases => Enumerable.Range(0, DatabaseCatalog.DatabaseCount);
+
+    /// <summary>Prepares a file with all data.</summary>
+    /// <param name="format">
+    /// Null for the oldest of Redis's formats that holds all keys. A file starts with its version, so that takes a pass
+    /// over the keys first.
+    /// </param>
     public static RdbExport OfAll(StateView view, RdbFormat? format)
     {
-        var export = new RdbExport(view, database => view.Rows(database), hasFunctions: true);
-        var features = RdbFeatures.None;
-        var unfit = new List<string>();
-        var unfitCount = 0L;
-        for (var database = 0; database < DatabaseCatalog.DatabaseCount; database++)
-        {
-            foreach (var row in view.Rows(database, withStrings: false))
-            {
-                export._counts[database].Keys++;
-                export._counts[database].Expiring += row.ExpiresAtMs == 0 ? 0 : 1;
-                var needed = format == RdbFormat.Latest ? RdbFeatures.None : ValueSource.GetFeatures(view, row);
-                features |= needed;
-                if (format?.Holds(needed) == false && ++unfitCount <= MaxNamedKeys)
-                {
-                    unfit.Add(Describe(database, row, format.GetLacking(needed)));
-                }
-            }
-        }
-
-        export.Format = format ?? RdbFormat.GetOldest(features);
-        if (unfitCount == 0)
-        {
-            return export;
-        }
-
-        var others = unfitCount > unfit.Count ? $", and {unfitCount - unfit.Count} more" : "";
-        var formats = RdbFormat.All.Where(other => other.Holds(features)).Select(other => other.Name);
-        throw new RdbException(
-            $"The format {format!.Name} cannot hold {string.Join(", ", unfit)}{others}. Change those keys, or choose "
-            + $"one of these formats: {string.Join(", ", formats)}");
+        format ??= RdbFormat.GetOldest(GetNeeds(view).Aggregate(RdbFeatures.None, (all, key) => all | key.Features));
+        return new(view, format, getRows: null, hasFunctions: true);
     }
 
     /// <summary>Prepares a file with the changed keys, and the function libraries if they have changed.</summary>
     public static RdbExport OfChanges(StateView view, ChangedKeys changes) =>
-        new(view, changes.Rows, changes.HasFunctionChanges);
+        new(view, RdbFormat.Latest, changes.Rows, changes.HasFunctionChanges);
 
     /// <summary>Prepares a file with only the function libraries.</summary>
     public static RdbExport OfFunctions(StateView view) =>
-        new(view, static _ => [], hasFunctions: true) { Format = RdbFormat.GetOldest(RdbFeatures.None) };
+        new(view, RdbFormat.GetOldest(RdbFeatures.None), static _ => [], hasFunctions: true);
 
     /// <summary>Writes the file. Call it only once.</summary>
     /// <param name="sink">Receives the file in pieces of under 64 KiB. To cancel, it throws.</param>
-    /// <exception cref="RdbException">A value is damaged.</exception>
+    /// <exception cref="RdbException">
+    /// A value is damaged, or the format cannot hold it. The message names the keys. The file is then incomplete.
+    /// </exception>
     /// <exception cref="StorageException">The disk has failed.</exception>
     public void WriteTo(Action<ReadOnlySpan<byte>> sink)
     {
@@ -110,6 +86,11 @@ public sealed class RdbExport
         output.Flush();
     }
 
+    private static IEnumerable<(int Database, StateRow Row, RdbFeatures Features)> GetNeeds(StateView view) =>
+        from database in Databases
+        from row in view.Rows(database, withStrings: false)
+        select (database, row, ValueSource.GetFeatures(view, row));
+
     private static string Describe(int database, StateRow row, RdbFeatures lacking)
     {
         var reason = lacking switch
@@ -132,6 +113,30 @@ public sealed class RdbExport
         output.WriteString(RdbReader.FormatInteger(value).Span);
     }
 
+    private KeyCounts EstimateCounts(int database) => _hasAllKeys ? _view.EstimateCounts(database) : default;
+
+    // It looks at all keys, so that the operator does not learn of them one export at a time.
+    private RdbException CreateUnfitError()
+    {
+        var features = RdbFeatures.None;
+        var unfit = new List<string>();
+        var unfitCount = 0L;
+        foreach (var (database, row, needed) in GetNeeds(_view))
+        {
+            features |= needed;
+            if (!Format.Holds(needed) && ++unfitCount <= MaxNamedKeys)
+            {
+                unfit.Add(Describe(database, row, Format.GetLacking(needed)));
+            }
+        }
+
+        var others = unfitCount > unfit.Count ? $", and {unfitCount - unfit.Count} more" : "";
+        var formats = RdbFormat.All.Where(other => other.Holds(features)).Select(other => other.Name);
+        return new RdbException(
+            $"The format {Format.Name} cannot hold {string.Join(", ", unfit)}{others}. Change those keys, or choose "
+            + $"one of these formats: {string.Join(", ", formats)}");
+    }
+
     private void WriteDatabase(RdbWriter output, int database)
     {
         var isSelected = false;
@@ -143,9 +148,9 @@ public sealed class RdbExport
                 isSelected = true;
                 output.WriteByte(RdbOpcode.SelectDb);
                 output.WriteLength(database);
-                output.WriteByte(RdbOpcode.ResizeDb);
-                output.WriteLength(_counts[database].Keys);
-                output.WriteLength(_counts[database].Expiring);
+                output.WriteByte(RdbOpcode.ResizeDb); // Only a hint for the size of the server's tables.
+                output.WriteLength(EstimateCounts(database).Keys);
+                output.WriteLength(EstimateCounts(database).KeysWithExpiry);
             }
 
             if (row.ExpiresAtMs != 0)
@@ -155,6 +160,11 @@ public sealed class RdbExport
             }
 
             var value = ValueSource.Of(_view, row);
+            if (!Format.Holds(value.Features))
+            {
+                throw CreateUnfitError();
+            }
+
             var type = output.GetEncoding(value);
             output.WriteByte(type);
             output.WriteString(row.Key.Span);

@@ -477,6 +477,7 @@ public sealed class StateMachine
         {
             Index = visibleIndex,
             Terms = _log.Terms,
+            Counts = _writer.Cache.Entries.Tail.Counts,
             NowMs = nowMs
         };
     }

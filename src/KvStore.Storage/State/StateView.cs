@@ -28,6 +28,9 @@ public sealed class StateView : IDisposable
     /// <summary>The first index of each term, for mapping indexes to log positions.</summary>
     internal LogTerms Terms { get; init; } = LogTerms.Empty;
 
+    /// <summary>The counts at the end of the log, which can be ahead of the view.</summary>
+    internal NamespaceCounts Counts { get; init; }
+
     /// <summary>The session token for a client that has read the view: the position of its last entry.</summary>
     public LogPosition Token => Terms.PositionAt(Math.Max(Index, _overlay.LastWriteIndex));
 
@@ -48,6 +51,9 @@ public sealed class StateView : IDisposable
     /// <summary>Returns the length that <see cref="WithWholeString"/> gives the row of a chunked string.</summary>
     public static long GetChunkedStringBytes(StateRow row) =>
         CollectionMetadata.Parser.ParseFrom(row.Value.Span).StringBytes;
+
+    /// <summary>Estimates the <see cref="Rows"/> of a database without reading them.</summary>
+    public KeyCounts EstimateCounts(int database) => Counts[Catalog.GetNamespace(database)];
 
     /// <summary>
     /// Enumerates the live top-level rows of a database in the order of <see cref="StoredKey.GetRange"/>, with their

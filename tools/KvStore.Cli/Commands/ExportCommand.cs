@@ -129,13 +129,17 @@ internal sealed class ExportCommand : PointInTimeCommand
             using var view = store.State.OpenView(store.State.AppliedIndex, prefixOnly: true, nowMs);
             view.CancellationToken = cancellationToken;
             var export = RdbExport.OfAll(view, Format);
-            using var progress = CreateProgress(() => export.KeyCount);
+            using var progress = CreateProgress(() => export.EstimatedKeyCount);
             var header = ExportHeader.Create(view, export);
-            return files.Write(restored.Slots?.Self ?? "", header, sink => export.WriteTo(piece =>
+            return files.Write(restored.Slots?.Self ?? "", header, sink =>
             {
-                progress.Add(export.WrittenKeyCount - progress.Count);
-                sink(piece);
-            }));
+                export.WriteTo(piece =>
+                {
+                    progress.Add(export.WrittenKeyCount - progress.Count);
+                    sink(piece);
+                });
+                return export.WrittenKeyCount;
+            });
         }
     }
 
@@ -143,7 +147,7 @@ internal sealed class ExportCommand : PointInTimeCommand
         new FreeSpaceGuard(Context, TemporaryDirectory, progress);
 
     private ProgressReporter CreateProgress(Func<long> getTotal) =>
-        new(Context, count => $"{count:N0} of {FormatKeys(getTotal())} exported", getTotal);
+        new(Context, count => $"{FormatKeys(count)} exported", getTotal);
 
     private ExitCode Complete(ExportFiles files, IReadOnlyList<ExportedFile> written)
     {
@@ -187,7 +191,7 @@ internal sealed class ExportCommand : PointInTimeCommand
                 using var leader = shard.ConnectToLeader();
                 using var closing = stop.Token.Register(leader.Dispose);
                 var reply = new ExportReply(leader, $"FORMAT {Format.Name}");
-                Interlocked.Add(ref total, reply.Header.KeyCount);
+                Interlocked.Add(ref total, reply.Header.EstimatedKeyCount);
                 return files.Write(shard.Name ?? "", reply.Header, sink =>
                 {
                     for (var keyCount = 0L; reply.ReadPiece() is { } piece; keyCount = reply.KeyCount)
@@ -195,6 +199,8 @@ internal sealed class ExportCommand : PointInTimeCommand
                         sink(piece.Span);
                         progress.Add(reply.KeyCount - keyCount);
                     }
+
+                    return reply.KeyCount;
                 });
             }
             catch (Exception e)

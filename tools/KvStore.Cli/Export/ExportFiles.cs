@@ -11,6 +11,8 @@ namespace KvStore.Cli.Export;
 /// </summary>
 internal sealed class ExportFiles : IDisposable
 {
+    private const int SyncIntervalBytes = 32 << 20;
+
     private readonly Dictionary<string, (string Path, FileStream Stream)> _files = [];
 
     /// <summary>Creates the files under temporary names.</summary>
@@ -46,22 +48,34 @@ internal sealed class ExportFiles : IDisposable
     }
 
     /// <summary>Writes a shard's file, and checks its checksum.</summary>
-    /// <param name="write">Passes the pieces of the file to its argument.</param>
+    /// <param name="write">Passes the pieces of the file to its argument, and returns the number of keys.</param>
     /// <exception cref="IOException">The disk has failed, or the data is corrupt.</exception>
-    public ExportedFile Write(string shard, ExportHeader header, Action<Action<ReadOnlySpan<byte>>> write)
+    public ExportedFile Write(string shard, ExportHeader header, Func<Action<ReadOnlySpan<byte>>, long> write)
     {
         var (path, stream) = _files[shard];
         var checksum = new Crc64(RdbPayload.Checksum);
-        write(piece =>
+        var handle = stream.SafeFileHandle;
+        var syncing = Task.CompletedTask;
+        var nextSyncAt = (long)SyncIntervalBytes;
+        var keyCount = write(piece =>
         {
             checksum.Append(piece);
             stream.Write(piece);
+
+            // The disk works while the next pieces arrive, so that little is left for the last sync.
+            if (stream.Position >= nextSyncAt && syncing.IsCompleted)
+            {
+                syncing.GetAwaiter().GetResult(); // Linux reports a failed write to only one sync.
+                syncing = Task.Run(() => RandomAccess.FlushToDisk(handle));
+                nextSyncAt = stream.Position + SyncIntervalBytes;
+            }
         });
+        syncing.GetAwaiter().GetResult();
         stream.Flush(flushToDisk: true);
 
         // The CRC of data that ends with its own CRC is 0.
         return checksum.GetCurrentHashAsUInt64() == 0 && stream.Length > 0
-            ? new ExportedFile(path, shard == "" ? null : shard, header, stream.Length)
+            ? new ExportedFile(path, shard == "" ? null : shard, header, keyCount, stream.Length)
             : throw new IOException("The data was corrupted on its way from the node.");
     }
 

@@ -7,7 +7,7 @@ namespace KvStore.Cli.Export;
 
 /// <summary>One file of an export. <c>kvstore export --json</c> serializes this type.</summary>
 /// <param name="shard">Null without shards.</param>
-internal sealed class ExportedFile(string path, string? shard, ExportHeader header, long sizeBytes)
+internal sealed class ExportedFile(string path, string? shard, ExportHeader header, long keyCount, long sizeBytes)
 {
     public string File => path;
 
@@ -17,7 +17,7 @@ internal sealed class ExportedFile(string path, string? shard, ExportHeader head
 
     public long Index => header.Index;
 
-    public long KeyCount => header.KeyCount;
+    public long KeyCount => keyCount;
 
     public string Format => header.Format.Name;
 

@@ -121,7 +121,7 @@ internal sealed class Exporter(
     // An earlier run or attempt may have left keys that have been deleted since.
     private void Copy(SourceShard shard, ExportReply reply)
     {
-        _copier.Copy(reply.ReadKeys(), () => reply.Header.KeyCount);
+        _copier.Copy(reply.ReadKeys(), () => reply.Header.EstimatedKeyCount);
         DeleteExtraKeys(shard, static (_, _) => true);
         shard.Index = reply.Header.Index;
         CopyFunctions(shard, reply);
@@ -193,7 +193,8 @@ internal sealed class Exporter(
     private void Verify(SourceShard shard, ExportReply reply)
     {
         var unverified = new List<ReportItem>();
-        _copier.Verify(reply.ReadKeys().Select(NoteIdempotency), static keys => keys, () => reply.Header.KeyCount);
+        _copier.Verify(
+            reply.ReadKeys().Select(NoteIdempotency), static keys => keys, () => reply.Header.EstimatedKeyCount);
         _copier.ReportSkipped(unverified);
         CopyFunctions(shard, reply);
 

@@ -72,7 +72,7 @@ public sealed class ReplyTableTests
             "subscribe 1 2",
             "psubscribe 1",
         ];
-        string[] notInRedis = ["sentinel", "post", "host:", "traceparent"];
+        string[] notInRedis = ["sentinel", "post", "host:", "traceparent", "export"];
         var commands = BuiltInCommands.Table.All.Where(command => !notInRedis.Contains(command.Name))
             .SelectMany(command =>
                 command.Subcommands is []

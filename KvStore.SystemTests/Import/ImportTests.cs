@@ -185,9 +185,10 @@ public sealed class ImportTests(FlushableCluster cluster)
     }
 
     [Theory]
-    [InlineData(3, 3)]
-    [InlineData(0, 0)]
-    public async Task Only_a_write_to_the_imported_database_fails_the_verification(int written, int exitCode)
+    [InlineData(3, "SET|late|1", 3)]
+    [InlineData(0, "SET|late|1", 0)]
+    [InlineData(0, "FUNCTION|LOAD|#!lua name=late\nredis.register_function('late', function() end)", 3)]
+    public async Task Only_a_write_to_what_is_imported_fails_the_verification(int written, string write, int exitCode)
     {
         await using var server =
             await RedisServer.StartAsync(Prerequisites.RedisServer, "--repl-diskless-sync-delay", "0");
@@ -202,7 +203,7 @@ public sealed class ImportTests(FlushableCluster cluster)
         {
             if (command[0] == "DUMP" && Interlocked.Increment(ref writeCount) == 1)
             {
-                writer.ExecuteOrThrow("SET", "late", "1");
+                writer.ExecuteOrThrow(write.Split('|'));
             }
         });
 

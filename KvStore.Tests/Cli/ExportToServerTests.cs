@@ -121,6 +121,26 @@ public sealed class ExportToServerTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task A_rename_during_the_search_for_extra_keys_makes_the_export_incomplete()
+    {
+        await RunAsync(Source, "SET first 1");
+        using var writer = new RespClient(GetEndpoint(Source));
+        var isVerified = false;
+        await using var target = new InterceptingTarget(GetEndpoint(Target), (command, _) =>
+        {
+            isVerified |= command[0] == "DUMP";
+            if (isVerified && command is ["INFO", "keyspace"])
+            {
+                writer.Execute("RENAME", "first", "second");
+            }
+        });
+
+        var result = await ExportToAsync($"{target.Endpoint}", "--once");
+
+        Assert.Contains("during the verification", result.AssertExitCode(3).Output, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_target_that_evicts_what_has_been_verified_is_incomplete()
     {
         await RunAsync(Source, [.. Enumerable.Range(0, 40).Select(key => $"SETRANGE k{key} 100000 x")]);

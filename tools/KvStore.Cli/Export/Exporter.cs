@@ -49,8 +49,8 @@ internal sealed class Exporter(
         }
 
         _shards.ForEach(shard => shard.Export(AllKeys, reply => Verify(shard, reply)));
-        _shards.ForEach(ReportLaterWrites);
         _shards.ForEach(DeleteLastExtraKeys);
+        _shards.ForEach(ReportLaterWrites); // Last, because the deletions follow the source as it is now.
         _copier.ReportOmittedDatabases(ReadDatabaseSizes());
         _copier.ReportMissing(_libraryErrors);
         return _copier.CreateReport(extraKeys: []);
@@ -186,6 +186,7 @@ internal sealed class Exporter(
             loaded = _copier.LoadFunctionLibraries(sources);
         }
 
+        context.WriteWarnings([.. loaded.Errors.Except(_libraryErrors).Select(e => $"The target has rejected {e}")]);
         _libraryNames = loaded.Names;
         _libraryErrors = loaded.Errors;
     }

@@ -19,8 +19,8 @@ internal sealed record CopyReport(
     public static CopyReport Combine(IReadOnlyList<CopyReport> reports) => new(
         reports.Sum(report => report.KeysCopied),
         reports.Sum(report => report.KeysVerified),
-        [.. reports.SelectMany(report => report.Missing)],
-        [.. reports.SelectMany(report => report.Skipped)],
+        [.. reports.SelectMany(report => report.Missing).DistinctBy(item => item.ToString())],
+        [.. reports.SelectMany(report => report.Skipped).DistinctBy(item => item.ToString())],
         [.. reports.SelectMany(report => report.ExtraKeys)]);
 
     public static void WriteText(TextWriter output, CopyReport report)

@@ -13,12 +13,21 @@ internal sealed class ImportTarget(RedisEndpoint endpoint) : IWriteTarget
 
     private volatile IReadOnlyList<RedisEndpoint> _knownNodes = [endpoint];
     private List<ClusterMaster>? _masters;
+    private List<string>? _lossMarks;
 
     /// <inheritdoc/>
     /// <remarks>Valid after <see cref="CheckConnection"/>.</remarks>
     public IReadOnlyList<IWriteTarget> Shards => (IReadOnlyList<IWriteTarget>?)_masters ?? [this];
 
     public bool HasSlots => _masters is not null;
+
+    /// <summary>What showed the target's evictions before the first key was verified; null until then.</summary>
+    /// <remarks>The importers of a cluster share it, because one can evict what another has verified.</remarks>
+    public List<string>? LossMarks
+    {
+        get => Volatile.Read(ref _lossMarks);
+        set => Interlocked.CompareExchange(ref _lossMarks, value, comparand: null);
+    }
 
     /// <summary>Finds the shards. It reports a wrong address or password at once, which retries would hide.</summary>
     /// <exception cref="IOException">The target is unreachable or rejects the credentials.</exception>

@@ -48,11 +48,7 @@ internal sealed class Importer(
         databases.CheckTarget();
 
         // Everything except the keys is read first, so that a missing permission is reported before the long copy.
-        using (var client = new RespClient(source))
-        {
-            _copier.ReportMissing(_copier.LoadFunctionLibraries(KeyReader.ReadFunctionLibraries(client)).Errors);
-        }
-
+        context.WriteWarnings([.. CopyFunctions(source).Select(error => $"The target has rejected {error}")]);
         var sizes = ReadDatabaseSizes(source);
         foreach (var omitted in _copier.DescribeOmittedDatabases(sizes))
         {
@@ -77,6 +73,7 @@ internal sealed class Importer(
         var writeMark = ReadWriteMark(source, stream);
         sizes = ReadDatabaseSizes(source);
         _copier.ReportOmittedDatabases(sizes);
+        _copier.ReportMissing(CopyFunctions(source));
         _copier.Verify(Scan(source, sizes), keys => Reread(source, replication, keys), () => keyCount);
         var extraKeys = FindExtraKeys(source);
 
@@ -130,6 +127,13 @@ internal sealed class Importer(
         replication?.WaitForCatchUp(client);
         client.Select(keys[0].Database);
         return KeyReader.Read(client, [.. keys.Select(key => key.Name)]);
+    }
+
+    // Returns the target's errors.
+    private List<string> CopyFunctions(RedisEndpoint source)
+    {
+        using var client = new RespClient(source);
+        return _copier.LoadFunctionLibraries(KeyReader.ReadFunctionLibraries(client)).Errors;
     }
 
     private long CountCopied(SortedDictionary<int, long> sizes) =>

@@ -19,7 +19,6 @@ internal sealed class KeyCopier(
     private long _copiedCount;
     private long _verifiedCount;
     private long _rejectedCount;
-    private List<string>? _lossMarks; // From before the first key was verified.
 
     /// <summary>Returns those of a database's keys that the source does not have.</summary>
     public delegate IEnumerable<ReadOnlyMemory<byte>> AbsenceTest(int database, ReadOnlyMemory<byte>[] names);
@@ -60,7 +59,7 @@ internal sealed class KeyCopier(
     /// <summary>Compares keys with the target, and rewrites those that differ.</summary>
     public void Verify(IEnumerable<RdbKey> keys, KeyVerifier.Reread reread, Func<long> getTotal)
     {
-        _lossMarks ??= ReadLossMarks();
+        target.LossMarks ??= ReadLossMarks();
         using var progress = new ProgressReporter(context, count => $"{count:N0} keys verified", getTotal);
         var verifier = new KeyVerifier(reread);
         _batches.ForEach(SkipEmpty(keys.Where(key => IsCopied(key.Database))), verifier.Verify, progress);
@@ -122,15 +121,24 @@ internal sealed class KeyCopier(
     }
 
     /// <summary>Returns the names of the target's function libraries.</summary>
-    public List<string> ListFunctionLibraries() =>
-    [
-        .. SendToAll([RespClient.Command("FUNCTION LIST")])
-            .SelectMany(reply => reply.Items ?? [], (_, library) => library.Items![1].ToText())
-            .Distinct(),
-    ];
+    public List<string> ListFunctionLibraries()
+    {
+        var replies = SendToAll([RespClient.Command("FUNCTION LIST")]);
+        var errors = replies.Where(reply => reply.Kind == ReplyKind.Error).Select(reply => reply.ToText());
+        if (errors.Any(error => error.StartsWith("NOPERM", StringComparison.Ordinal)))
+        {
+            ReportSkipped(new ReportItem(Database: null, "the target's function libraries, which it does not list"));
+        }
 
-    public void DeleteFunctionLibraries(IEnumerable<string> names) =>
-        SendToAll([.. names.Select(name => RespClient.Command($"FUNCTION DELETE {name}"))]);
+        var libraries = replies.SelectMany(reply => reply.Items ?? []);
+        return [.. libraries.Select(library => library.Items![1].ToText()).Distinct()];
+    }
+
+    /// <summary>Deletes libraries from the shards of the target that have them, and reports any refusal.</summary>
+    public void DeleteFunctionLibraries(IEnumerable<string> names) => ReportMissing(
+        from reply in SendToAll([.. names.Select(name => RespClient.Command($"FUNCTION DELETE {name}"))])
+        where reply.Kind == ReplyKind.Error && reply.ToText() != "ERR Library not found"
+        select $"the deletion of a function library: {reply.ToText()}");
 
     /// <summary>Describes the databases that have keys and are not copied.</summary>
     public IEnumerable<ReportItem> DescribeOmittedDatabases(SortedDictionary<int, long> sizes) =>
@@ -154,7 +162,11 @@ internal sealed class KeyCopier(
     public CopyReport CreateReport(IEnumerable<RdbKey> extraKeys)
     {
         // Repairing one key could have evicted another, which was already verified.
-        if (_lossMarks?.SequenceEqual(ReadLossMarks()) == false)
+        if (target.LossMarks?.Exists(mark => mark.StartsWith("evicted_keys", StringComparison.Ordinal)) == false)
+        {
+            ReportSkipped(new ReportItem(Database: null, "the check for evictions, which INFO does not count"));
+        }
+        else if (target.LossMarks?.SequenceEqual(ReadLossMarks()) == false)
         {
             ReportMissing(
                 "any key that it lost during the verification, in which it evicted keys, restarted or failed over; "
@@ -168,7 +180,8 @@ internal sealed class KeyCopier(
 
     public void Dispose() => _batches.Dispose();
 
-    // Returns what changes when a shard of the target may have lost keys. A failover of KvStore changes neither field.
+    // Returns what changes when a shard of the target may have lost keys. A failover of KvStore loses none,
+    // and shows only if the nodes have counted different numbers of evictions since they started.
     private List<string> ReadLossMarks() =>
     [
         .. SendToAll([RespClient.Command("INFO stats"), RespClient.Command("INFO replication")])

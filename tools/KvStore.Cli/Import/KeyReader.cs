@@ -54,10 +54,18 @@ internal static class KeyReader
     /// Returns a text that changes with every write, but also when Redis saves its data or a key of KvStore expires.
     /// Null if the server reports nothing of the kind.
     /// </summary>
-    public static string? ReadChangeMark(RespClient client) =>
-        FindInfoField(client, "server", "server_name") == "kvstore"
-            ? FindInfoField(client, "replication", "master_repl_offset") // Redis's offset also counts its pings.
-            : FindInfoField(client, "persistence", "rdb_changes_since_last_save");
+    public static string? ReadChangeMark(RespClient client)
+    {
+        if (FindInfoField(client, "server", "server_name") == "kvstore")
+        {
+            return FindInfoField(client, "replication", "master_repl_offset"); // Redis's offset also counts its pings.
+        }
+
+        // A save resets the count, which could then be the same again.
+        return FindInfoField(client, "persistence", "rdb_changes_since_last_save") is { } count
+            ? $"{count} {FindInfoField(client, "persistence", "rdb_last_save_time")}"
+            : null;
+    }
 
     /// <summary>Returns the value of a field of <c>INFO</c>, or null if there is none.</summary>
     public static string? FindInfoField(RespClient client, string section, string field) =>

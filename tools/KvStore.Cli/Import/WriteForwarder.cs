@@ -38,8 +38,8 @@ internal sealed class WriteForwarder(
     public bool IsBatchFull => _batch.Count >= MaxBatchCommands || _batchBytes > MaxBatchBytes;
 
     /// <summary>
-    /// Grows with each command that brings data into a database that is copied, whether it is forwarded or left to
-    /// verification. Deletions do not count, because Redis sends the same commands for an expiry.
+    /// Grows with each command that changes the functions or brings data into a database that is copied, forwarded or
+    /// not. Deletions do not count, because Redis sends the same commands for an expiry.
     /// </summary>
     public long WriteCount => Interlocked.Read(ref _writeCount);
 
@@ -55,7 +55,11 @@ internal sealed class WriteForwarder(
             case "SELECT":
                 _selected = ToTarget(command[1]);
                 break;
-            case "FUNCTION" or "SCRIPT": // These belong to no database.
+            case "FUNCTION": // Like a script, it belongs to no database.
+                CountWrite();
+                ExecuteOnAll(database: 0, command);
+                break;
+            case "SCRIPT":
                 ExecuteOnAll(database: 0, command);
                 break;
             case "MOVE":
@@ -165,20 +169,24 @@ internal sealed class WriteForwarder(
 
     private void Swap(int? first, int? second)
     {
+        if (first is null && second is null)
+        {
+            return;
+        }
+
+        CountWrite();
         if (first is not null && second is not null && !target.HasSlots)
         {
             SendBatch();
             Append(database: 0, RespClient.Command($"SWAPDB {first} {second}"));
             SendBatch();
         }
-        else if ((first ?? second) is not null)
+        else
         {
             foreach (var database in new[] { first, second }.OfType<int>())
             {
                 Clear(database);
             }
-
-            CountWrite();
         }
     }
 

@@ -49,8 +49,13 @@ internal sealed class Exporter(
         }
 
         _shards.ForEach(shard => shard.Export(AllKeys, reply => Verify(shard, reply)));
-        _shards.ForEach(DeleteLastExtraKeys);
-        _shards.ForEach(ReportLaterWrites); // Last, because the deletions follow the source as it is now.
+        if (!_shards.Exists(ReportLaterWrites))
+        {
+            // The deletions follow the source as it is now, so they need a check of their own.
+            _shards.ForEach(DeleteLastExtraKeys);
+            _ = _shards.Exists(ReportLaterWrites);
+        }
+
         _copier.ReportOmittedDatabases(ReadDatabaseSizes());
         _copier.ReportMissing(_libraryErrors);
         return _copier.CreateReport(extraKeys: []);
@@ -224,8 +229,9 @@ internal sealed class Exporter(
         });
     }
 
-    // The expiry of a hash's field is logged as a write, so a change counts only if the target lacks it.
-    private void ReportLaterWrites(SourceShard shard)
+    // Returns whether there are any. The expiry of a hash's field is logged as a write, so a change counts only if the
+    // target lacks it.
+    private bool ReportLaterWrites(SourceShard shard)
     {
         long? goal = null;
         string? example = null;
@@ -255,5 +261,7 @@ internal sealed class Exporter(
                 $"the writes that the cluster received during the verification, such as {example}; stop all writers, "
                 + "and run the export again with --replace");
         }
+
+        return example is not null;
     }
 }

@@ -99,6 +99,14 @@ internal static class ReplicaServices
         replica.LogWriter.OnFsync = metrics.RecordFsync;
         replica.OnElected = metrics.RecordElection;
         replica.Failovers.RecordTrace = NodeTracing.RecordFailover;
+        replica.Waits.OnEnded = (command, reason, duration, endedAt) =>
+        {
+            metrics.RecordWait(reason, duration);
+            if (command.Trace.TraceFlags.HasFlag(ActivityTraceFlags.Recorded))
+            {
+                NodeTracing.RecordWait(command.Trace, reason, duration, GetTime(provider).GetElapsedTime(endedAt));
+            }
+        };
         return replica;
 
         Replica CreateReplica(ReplicaOptions replicaOptions, NodeStore store, StoreHealth health)

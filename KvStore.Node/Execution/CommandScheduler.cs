@@ -30,6 +30,7 @@ internal sealed class CommandScheduler(
     CommandQueue commands,
     CommandExecutor executor,
     CommandRunner runner,
+    WriteWaits waits,
     ClusterTime clock,
     INodeThreads threads,
     TimeSpan exclusiveTimeout)
@@ -43,6 +44,9 @@ internal sealed class CommandScheduler(
     private readonly Queue<PendingCommand> _resumed = new(); // These are older than the commands in the queue.
     private readonly Queue<PendingCommand> _nextExclusive = new(); // Each has its thread.
     private readonly Queue<Action> _afterBackdated = new();
+    private readonly List<PendingCommand>[] _held =
+        [.. Enum.GetValues<WaitReason>().Select(static _ => new List<PendingCommand>())];
+
     private int _heldBackCount; // How many of the queued commands have waited for an exclusive execution.
 
     /// <summary>The command that is executing exclusively; null if there is none.</summary>
@@ -63,10 +67,50 @@ internal sealed class CommandScheduler(
     /// <summary>The earliest cluster time to which a command may be backdated, because of the reads so far.</summary>
     public long MinWriteTimeMs { get; private set; }
 
+    /// <summary>What keeps <see cref="Dequeue"/> from returning the commands in the queue, if anything does.</summary>
+    public WaitReason QueueWait => Exclusive is not null ? WaitReason.ExclusiveCommand
+        : IsPaused ? WaitReason.LargeWrite
+        : WaitReason.None;
+
     /// <summary>
     /// Sets a dequeued command aside, and with it the later commands of its pipeline, until it is resumed or sequenced.
     /// </summary>
-    public static void Suspend(PendingCommand command) => command.Pipeline?.Current = command;
+    public void Suspend(PendingCommand command, WaitReason reason)
+    {
+        waits.Set(command, reason);
+        command.Pipeline?.Current = command;
+    }
+
+    /// <summary>Suspends a command until <see cref="Release"/> is called for its reason.</summary>
+    public void Hold(PendingCommand command, WaitReason reason)
+    {
+        Suspend(command, reason);
+        _held[(int)reason].Add(command);
+    }
+
+    /// <summary>Returns whether <see cref="Hold"/> has a command for a reason.</summary>
+    public bool IsHolding(WaitReason reason) => _held[(int)reason].Count > 0;
+
+    /// <summary>Resumes the commands that are held for a reason, in their order.</summary>
+    /// <param name="isReleased">Chooses among them; null for all.</param>
+    public void Release(WaitReason reason, Predicate<PendingCommand>? isReleased = null)
+    {
+        var held = _held[(int)reason];
+        var keptCount = 0;
+        for (var i = 0; i < held.Count; i++)
+        {
+            if (isReleased?.Invoke(held[i]) == false)
+            {
+                held[keptCount++] = held[i];
+            }
+            else
+            {
+                Resume(held[i]);
+            }
+        }
+
+        held.RemoveRange(keptCount, held.Count - keptCount);
+    }
 
     /// <summary>Returns whether <see cref="Dequeue"/> might return a command.</summary>
     /// <inheritdoc cref="Dequeue" path="/param"/>
@@ -76,7 +120,7 @@ internal sealed class CommandScheduler(
             || _resumed.Count > 0
             || _nextExclusive.Count > 0
             || (allowBlocked && commands.Blocked.HasReadyKeys);
-        return (hasWaiting && allowWaiting && Exclusive is null && !IsPaused)
+        return (hasWaiting && allowWaiting && QueueWait == WaitReason.None)
             || (_afterBackdated.Count > 0 && !IsBackdating)
             || !_reserved.IsEmpty
             || !_finished.IsEmpty;
@@ -84,7 +128,7 @@ internal sealed class CommandScheduler(
 
     /// <summary>
     /// Returns the next command, or null if none can proceed. The caller must pass the command to
-    /// <see cref="Offload"/>, <see cref="Suspend"/> or <see cref="OnSequenced"/>.
+    /// <see cref="Offload"/>, <see cref="Suspend"/>, <see cref="Hold"/> or <see cref="OnSequenced"/>.
     /// </summary>
     /// <param name="allowWaiting">
     /// False to return only the <see cref="Exclusive"/> command, for which reads may be waiting.
@@ -104,7 +148,7 @@ internal sealed class CommandScheduler(
             return exclusive;
         }
 
-        if (!allowWaiting || Exclusive is not null || IsPaused)
+        if (!allowWaiting || QueueWait != WaitReason.None)
         {
             return null;
         }
@@ -158,7 +202,7 @@ internal sealed class CommandScheduler(
     /// <param name="term">The term in which this node is the leader.</param>
     public void Offload(PendingCommand command, long term)
     {
-        Suspend(command);
+        Suspend(command, WaitReason.Worker);
         command.OnOffloaded(term);
         executor.Reserve(command, () => SendToLoop(_reserved, () => OnThreadReserved(command)));
     }
@@ -244,7 +288,11 @@ internal sealed class CommandScheduler(
     /// <summary>Ends a pause, if there is one. The commands that it held back go first.</summary>
     public void Unpause()
     {
-        _heldBackCount = IsPaused ? commands.QueuedCount : _heldBackCount;
+        if (IsPaused)
+        {
+            _heldBackCount = commands.QueuedCount;
+        }
+
         IsPaused = false;
         BackdatedWrite = null;
     }
@@ -252,6 +300,7 @@ internal sealed class CommandScheduler(
     /// <summary>Records that a command is sequenced, and resumes the next command of its pipeline.</summary>
     public void OnSequenced(PendingCommand command)
     {
+        waits.Set(command, WaitReason.None);
         commands.ContendedKeys.Remove(command);
         if (command.Pipeline is { } pipeline && pipeline.Current == command)
         {
@@ -272,7 +321,7 @@ internal sealed class CommandScheduler(
     }
 
     // Sets a command aside if an earlier command of its pipeline is not sequenced yet.
-    private static bool TryPark(PendingCommand command)
+    private bool TryPark(PendingCommand command)
     {
         if (command.Pipeline is not { Current: not null } pipeline)
         {
@@ -286,6 +335,7 @@ internal sealed class CommandScheduler(
             command.DiscardExecution();
         }
 
+        waits.Set(command, WaitReason.EarlierCommand);
         pipeline.Waiting.Enqueue(command);
         return true;
     }

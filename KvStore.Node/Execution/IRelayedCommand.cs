@@ -13,7 +13,7 @@ internal interface IRelayedCommand
 
     /// <summary>
     /// Returns whether the write must wait until its proxy has replies that its receipt omits. If so, the command is
-    /// passed to <see cref="Replication.Replica.Resume"/> later.
+    /// passed to <see cref="Replication.Replica.OnProxyReady"/> later.
     /// </summary>
     bool StartWaitingForProxy() => false;
 

@@ -56,6 +56,9 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// <summary>The context of the request's span; <c>default</c> if the request is not sampled.</summary>
     public ActivityContext Trace { get; init; }
 
+    /// <summary>Is canceled when the client has closed its connection, or its side of it.</summary>
+    public CancellationToken ClientClosed { get; init; }
+
     /// <summary>Whether the request is so large that it starts on a dedicated thread.</summary>
     public bool IsExpensive { get; init; }
 
@@ -98,9 +101,6 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// <summary>The term in which the loop has last offloaded the command.</summary>
     public long OffloadedInTerm { get; private set; }
 
-    /// <summary>The monotonic time at which the command first had to wait for eviction; null if it has not.</summary>
-    public TimeSpan? HeldSince { get; private set; }
-
     /// <summary>The command's position in the FIFO order of blocked commands; 0 while it is not blocked.</summary>
     public long BlockSequence { get; private set; }
 
@@ -129,6 +129,15 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
 
     /// <summary>Set by <see cref="ContendedKeys"/>: the stripe in which it counts the command, if it does.</summary>
     public int? Stripe { get; set; }
+
+    /// <summary>Set by <see cref="WriteWaits"/>: what the command waits for, and the timestamp since when.</summary>
+    public (WaitReason Reason, long StartedAt) Wait { get; set; }
+
+    /// <summary>Set by admission: when the write first lacked space, in monotonic time; null if it has not.</summary>
+    public TimeSpan? LacksSpaceSince { get; set; }
+
+    /// <summary>Set by admission: the headroom for which the write waits.</summary>
+    public long NeededBytes { get; set; }
 
     /// <summary>Chooses the mode of the first run.</summary>
     /// <param name="isContended">Whether a run before the loop would probably be wasted.</param>
@@ -215,11 +224,9 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
         OffloadedInTerm = term;
     }
 
-    /// <summary>Records that the command has passed validation, but has to wait for eviction.</summary>
-    /// <param name="now">The current monotonic time.</param>
-    public void OnHeld(TimeSpan now)
+    /// <summary>Records that the command has passed validation, but has to wait, and be validated again.</summary>
+    public void OnHeld()
     {
-        HeldSince ??= now;
         ConflictCount = 0;
         if (Transaction!.Budget.WrittenBytes > Limits.LargeBytes)
         {

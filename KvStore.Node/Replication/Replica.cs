@@ -28,6 +28,7 @@ internal sealed class Replica
     private readonly TimeProvider _time;
     private readonly ILogger _log;
     private readonly CommandScheduler _scheduler;
+    private readonly WriteAdmission _admission;
     private readonly Proposer _proposer;
     private readonly PendingWrites _writes;
     private readonly PendingReads _reads;
@@ -66,7 +67,8 @@ internal sealed class Replica
         Expiration = new ExpirationSweeper(store, Executor, Clock);
         _writes = new PendingWrites(Raft, Commands, Statistics);
         _reads = new PendingReads(RaftNode, options.WriteTimeout);
-        _scheduler = new CommandScheduler(Commands, Executor, runner, Clock, threads, options.MaxCommandTime);
+        Waits = new WriteWaits(time);
+        _scheduler = new CommandScheduler(Commands, Executor, runner, Waits, Clock, threads, options.MaxCommandTime);
         Policies = new ReplicaPolicies(options, store, RaftNode, network, Alarms);
         var appender = new LogAppender(options, store, RaftNode, Commands.Blocked, _writes, Clock);
         Fences = new AttemptFences(Raft, Clock);
@@ -76,9 +78,12 @@ internal sealed class Replica
             OnRecoveredAfterFailover = Failovers.OnSessionRecovered,
         };
         store.State.DefaultEviction = options.Eviction;
-        Evictor = new Evictor(store.State, Raft, Commands, Executor, _scheduler, Quota, Clock, _inbox.RunOnWorker, log);
+        Evictor = new Evictor(store.State, Raft, Executor, Quota, Clock, _inbox.RunOnWorker, log);
+        var largeWrites = new LargeWrites(options, Raft, Commands, _scheduler, appender, Clock);
+        _admission = new WriteAdmission(
+            options, store, Raft, Commands, _scheduler, largeWrites, _reads, Fences, Policies, Evictor, Clock);
         _proposer = new Proposer(
-            options, store, Raft, Commands, _scheduler, Executor, appender, _reads, Fences, Quota, Evictor, Clock);
+            options, Raft, Commands, _scheduler, Executor, appender, _reads, _admission, largeWrites, Clock);
         Comparison = new StateComparison(
             options, store, Raft, Clock, network, _inbox.RunOnWorker, health, Alarms, log);
         Membership = new MembershipPublisher(options.NodeId, Raft, network);
@@ -192,6 +197,9 @@ internal sealed class Replica
     /// <summary>The counters and timelines of the writes that this node has proposed.</summary>
     public WriteStatistics Statistics { get; }
 
+    /// <summary>For how long writes wait before they are logged, and why.</summary>
+    public WriteWaits Waits { get; }
+
     /// <summary>The cluster time, in milliseconds since the Unix epoch. Thread-safe.</summary>
     public long NowMs => Clock.NowMs;
 
@@ -288,10 +296,10 @@ internal sealed class Replica
     }
 
     /// <summary>Ends the wait that <see cref="IRelayedCommand.StartWaitingForProxy"/> has started.</summary>
-    public void Resume(PendingCommand command)
+    public void OnProxyReady(PendingCommand command)
     {
         CheckOnLoop();
-        _scheduler.Resume(command);
+        _scheduler.Release(WaitReason.Proxy, held => held == command);
     }
 
     /// <summary>Tells the peers that this node is about to stop, and makes a leader hand over.</summary>
@@ -322,21 +330,18 @@ internal sealed class Replica
         RaftNode.SetApplyBehind(_applier.IsBehind);
         Reads.StartConfirmation();
 
-        var mayDelayBatch = _scheduler.Exclusive is null && _proposer.PostponedUntil is null;
+        var mayDelayBatch = _scheduler.Exclusive is null && _admission.NextTimer is null;
         var batchDelay = mayDelayBatch ? Commands.GetBatchDelay(Executor.OffloadedCount) : TimeSpan.Zero;
-
-        // During a leadership transfer, commands stay queued so that the target can catch up, unless the queue is full.
-        // With a slow disk it is full after every fsync, and the target would never catch up. Once the target
-        // campaigns, there is no exception: a further entry would cost it the election.
         var wasTransferring = Raft.IsTransferringLeadership;
-        var mustDrain = Commands.QueuedCount >= _options.Limits.MaxPendingEntries && !Policies.Disk.IsSlow;
-        var shouldPropose = !Raft.IsSuccessorCampaigning
-            && (_proposer.HasStrandedClients || (batchDelay == TimeSpan.Zero && (!wasTransferring || mustDrain)));
-        if (shouldPropose && !Quota.IsAwaitingReports)
+        var queueWait = _admission.GetQueueWait(isCollecting: batchDelay > TimeSpan.Zero);
+        var mayPropose = queueWait == WaitReason.None;
+        if (mayPropose)
         {
             _proposer.ProposePending();
+            queueWait = _admission.HasApplyBacklog ? WaitReason.ApplyBacklog : _scheduler.QueueWait;
         }
 
+        Waits.SetQueueWait(queueWait);
         _inbox.DeliverMessages(this);
         ReadIndexes.SendRequests();
         if (Raft.OverdueLeaderId is { } leaderId && _network.GetSilence(leaderId) is { } silence)
@@ -358,8 +363,8 @@ internal sealed class Replica
 
         var untilApply = _applier.ApplyIfDue();
         var untilStatus = StatusPublisher.PublishIfDue();
-        var mayPropose = shouldPropose && !Quota.IsAwaitingReports;
         var hasWaitChanged = (wasTransferring && !Raft.IsTransferringLeadership)
+            || (queueWait == WaitReason.HeadroomReports && !Quota.IsAwaitingReports)
             || Raft.IsApplyBehind != _applier.IsBehind;
         if (_inbox.HasPostedActions || hasWaitChanged || (mayPropose && _proposer.HasPending))
         {
@@ -371,9 +376,9 @@ internal sealed class Replica
         var nextTimer = Min(RaftNode.NextTimer, Min(Comparison.NextTimer, Policies.Fitness.NextTimer));
         var now = Now;
         var wait = Min(Min(nextTimer, requestDeadline) - now, Min(untilApply, untilStatus));
-        if (mayPropose && _proposer.PostponedUntil is { } postponedUntil)
+        if (mayPropose && _admission.NextTimer is { } admissionTimer)
         {
-            wait = Min(wait, postponedUntil - now);
+            wait = Min(wait, admissionTimer - now);
         }
 
         if (batchDelay > TimeSpan.Zero)

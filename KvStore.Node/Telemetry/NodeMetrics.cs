@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using System.Text.Json;
+using KvStore.Node.Execution;
 
 namespace KvStore.Node.Telemetry;
 
@@ -16,6 +17,8 @@ internal sealed class NodeMetrics
     private readonly Histogram<double> _overhead;
     private readonly Histogram<double> _fsyncDuration;
     private readonly long[] _elections = new long[Enum.GetValues<LeaderChangeReason>().Length];
+    private readonly long[] _waitCounts = new long[Enum.GetValues<WaitReason>().Length];
+    private readonly long[] _waitTicks = new long[Enum.GetValues<WaitReason>().Length];
     private long _unknownOutcomes;
 
     public NodeMetrics(IMeterFactory factory)
@@ -43,6 +46,18 @@ internal sealed class NodeMetrics
                 new KeyValuePair<string, object?>("kvstore.reason", GetName(reason)))),
             unit: "{change}",
             description: "Number of times that this node has become the leader, by kvstore.reason.");
+
+        // Under load nearly every write waits for its batch, so a histogram would cost the loop too much.
+        Meter.CreateObservableCounter(
+            "kvstore.write.waits",
+            () => ObserveWaits(reason => Volatile.Read(ref _waitCounts[reason])),
+            unit: "{wait}",
+            description: "Number of times that a write has waited before it was logged, by kvstore.reason.");
+        Meter.CreateObservableCounter(
+            "kvstore.write.wait_time",
+            () => ObserveWaits(reason => TimeSpan.FromTicks(Volatile.Read(ref _waitTicks[reason])).TotalSeconds),
+            unit: "s",
+            description: "Total time that writes have waited before they were logged, by kvstore.reason.");
     }
 
     /// <summary>The meter on which the parts of the node create the instruments that observe them.</summary>
@@ -51,6 +66,16 @@ internal sealed class NodeMetrics
     /// <summary>Returns the name that the HTTP API and the metrics use for a reason.</summary>
     public static string GetName(LeaderChangeReason reason) =>
         JsonNamingPolicy.SnakeCaseLower.ConvertName(OrUnknown(reason).ToString());
+
+    /// <summary>Returns the name that traces and metrics use for a reason.</summary>
+    public static string GetName(WaitReason reason) => JsonNamingPolicy.SnakeCaseLower.ConvertName(reason.ToString());
+
+    /// <summary>Records a wait of a write that has ended. Only the replication loop may call it.</summary>
+    public void RecordWait(WaitReason reason, TimeSpan duration)
+    {
+        _waitCounts[(int)reason]++;
+        _waitTicks[(int)reason] += duration.Ticks;
+    }
 
     /// <summary>Records that this node has become the leader.</summary>
     public void RecordElection(LeaderChangeReason reason) =>
@@ -77,6 +102,12 @@ internal sealed class NodeMetrics
     // A later release may give further reasons.
     private static LeaderChangeReason OrUnknown(LeaderChangeReason reason) =>
         Enum.IsDefined(reason) ? reason : LeaderChangeReason.Unknown;
+
+    private static IEnumerable<Measurement<double>> ObserveWaits(Func<int, double> read) =>
+        from reason in Enum.GetValues<WaitReason>()
+        where reason != WaitReason.None
+        select new Measurement<double>(
+            read((int)reason), new KeyValuePair<string, object?>("kvstore.reason", GetName(reason)));
 
     private Histogram<double> CreateHistogram(string name, string description) =>
         Meter.CreateHistogram(name, unit: "s", description, advice: DurationBuckets);

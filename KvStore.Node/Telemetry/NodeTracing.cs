@@ -1,4 +1,5 @@
 using KvStore.Client;
+using KvStore.Node.Execution;
 
 namespace KvStore.Node.Telemetry;
 
@@ -35,6 +36,16 @@ internal static class NodeTracing
         var endedAt = DateTimeOffset.UtcNow - age; // The clock of all other spans.
         using var span = Start(name, ActivityKind.Internal, parent, endedAt - duration);
         span?.SetTag("kvstore.version", index).SetEndTime(endedAt.UtcDateTime);
+    }
+
+    /// <summary>Records a wait of a write as a span such as <c>wait for size limit</c>.</summary>
+    /// <param name="age">How long ago it has ended.</param>
+    public static void RecordWait(ActivityContext parent, WaitReason reason, TimeSpan duration, TimeSpan age)
+    {
+        var name = NodeMetrics.GetName(reason);
+        var endedAt = DateTimeOffset.UtcNow - age;
+        using var span = Start($"wait for {name.Replace('_', ' ')}", ActivityKind.Internal, parent, endedAt - duration);
+        span?.SetTag("kvstore.reason", name).SetEndTime(endedAt.UtcDateTime);
     }
 
     /// <summary>Records a failover that is over as a trace, with a span for each step.</summary>

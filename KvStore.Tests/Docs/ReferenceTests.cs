@@ -1,5 +1,7 @@
 using System.Text.RegularExpressions;
+using KvStore.Node.Execution;
 using KvStore.Node.Redis;
+using KvStore.Node.Telemetry;
 
 namespace KvStore.Tests.Docs;
 
@@ -42,6 +44,16 @@ public sealed partial class ReferenceTests
 
         Assert.Contains("TRYAGAIN", codes);
         Assert.All(codes, code => Assert.Contains($"`{code}`", reference, StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public void The_reference_explains_every_reason_for_which_a_write_waits()
+    {
+        var reference = File.ReadAllText(Repository.GetPath("docs", "reference", "waits.md"));
+
+        var reasons = Enum.GetValues<WaitReason>().Except([WaitReason.None]).Select(NodeMetrics.GetName);
+
+        Assert.All(reasons, reason => Assert.Contains($"\n| `{reason}` |", reference, StringComparison.Ordinal));
     }
 
     // A table row whose last cell has no lower-case letter, such as "| Databases | FLUSHDB SELECT |".

@@ -113,6 +113,7 @@ internal static class DataEndpoints
             RequiresCommit = true,
             RequestBytes = context.Request.ContentLength ?? 0,
             Trace = span?.Context ?? default,
+            ClientClosed = context.RequestAborted,
         };
         await executor.SubmitAsync(command);
         var result = await command.Completion;

@@ -132,6 +132,7 @@ internal sealed class WriteEndpoints(
         {
             Execute = request.Execute,
             Trace = activity?.Context ?? default,
+            ClientClosed = context.RequestAborted,
             Relayed = relayed,
             RequiresCommit = relayed is not null, // Exactly Once: no failover may take the write back.
             SessionPosition = sessionPosition,

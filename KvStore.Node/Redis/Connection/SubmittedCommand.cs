@@ -70,6 +70,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
             Pipeline = connection.Replies.Pipeline,
             Relayed = connection.Relay is null ? null : this,
             Trace = _span?.Context ?? default,
+            ClientClosed = connection.Disconnected,
             RequiresCommit = true, // A Redis reply cannot express that a write is not yet committed.
             AllowsLeaseRead = true,
             Writer = isWrite && connection.Tracking is { } tracking
@@ -222,7 +223,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         waiting.UnsafeOnCompleted(() => _connection.Server.Loop.Post(replica =>
         {
             relay.Receipts.IsFenced |= !waiting.GetResult();
-            replica.Resume(_pending);
+            replica.OnProxyReady(_pending);
         }));
         return true;
     }

@@ -20,10 +20,6 @@ internal sealed class QuotaEviction(DiskQuota quota)
     // A cautious estimate, on top of the time to apply the deletions and to notice them.
     private const double CompactedBytesPerSecond = 32 << 20;
 
-    // Writes wait long enough for the four steps that evict everything, up to a limit for very large data.
-    private const int MaxStepsPerWait = 6;
-    private static readonly TimeSpan MaxWaitTime = TimeSpan.FromMinutes(5);
-
     private static readonly TimeSpan MinReclaimTime = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan DemandTimeout = TimeSpan.FromSeconds(1);
 
@@ -39,22 +35,21 @@ internal sealed class QuotaEviction(DiskQuota quota)
     /// <summary>Returns whether a write that does not fit should wait for eviction, rather than be refused.</summary>
     /// <param name="neededBytes">The headroom that it needs.</param>
     /// <param name="waitTime">How long it has waited so far.</param>
-    public bool TryHold(SizeLimit[] limits, long neededBytes, TimeSpan waitTime, TimeSpan now)
+    /// <param name="isOverdue">Whether that is too long.</param>
+    public bool TryHold(SizeLimit[] limits, long neededBytes, TimeSpan waitTime, bool isOverdue, TimeSpan now)
     {
-        var hasWaitedEnough = waitTime >= MaxStepsPerWait * ReclaimTime || waitTime >= MaxWaitTime;
-
         // A write that could never fit evicts nothing, as far as the sizes tell. They are only an upper bound, because
         // they are uncompressed, and include the keys without a TTL.
         var evictableBytes = limits.Sum(static limit => limit.CandidateCount > 0 ? limit.SizeBytes : 0);
         var canFit = neededBytes < quota.GetHeadroomBytes() + Math.Min(evictableBytes, quota.Status.UsedBytes);
-        var hasTimedOut = _timeout.AppliesTo(neededBytes, hasWaitedEnough, now, canFit);
+        var hasTimedOut = _timeout.AppliesTo(neededBytes, isOverdue, now, canFit);
         if (!canFit)
         {
             return now < _reclaimedAt && neededBytes < quota.Status.LimitBytes && !hasTimedOut;
         }
 
         _lastDemandAt = now;
-        _longestWait = _longestWait > waitTime ? _longestWait : waitTime;
+        _longestWait = TimeSpan.FromTicks(Math.Max(_longestWait?.Ticks ?? 0, waitTime.Ticks));
         return !hasTimedOut;
     }
 

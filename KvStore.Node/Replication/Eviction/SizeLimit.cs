@@ -22,9 +22,6 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
     // Small writes can use up the room whenever a large one is away to be executed again.
     private static readonly TimeSpan StarvationTimeout = TimeSpan.FromSeconds(1);
 
-    // The keys of moving slots count toward the size but cannot be evicted, so waiting may be in vain.
-    private static readonly TimeSpan MoveTimeout = TimeSpan.FromSeconds(5);
-
     private long _creditBytes; // What may be written beyond the slack.
 
     public EvictionGroup Group => group;
@@ -61,7 +58,11 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
         var excessBytes = IsEnforced ? totals.SizeBytes - group.MaxBytes : 0;
         var candidateCount = group.Policy.CountCandidates(totals);
         OwedKeys = Math.Min(OwedKeys, candidateCount);
-        _creditBytes = excessBytes > SlackBytes ? _creditBytes : 0;
+        if (excessBytes <= SlackBytes)
+        {
+            _creditBytes = 0;
+        }
+
         var batchBytes = Math.Min(group.MaxBytes / BatchDivisor, MaxBatchBytes);
         return (excessBytes > 0 && candidateCount > 0 ? excessBytes + batchBytes : 0, OwedKeys);
     }
@@ -75,21 +76,13 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
     }
 
     /// <summary>Decides whether a validated write may be logged now.</summary>
-    /// <param name="waitTime">How long the command has waited for eviction; null if it must not wait.</param>
+    /// <param name="waitTime">How long it has waited for eviction.</param>
     /// <param name="refusal">Why waiting would not help; null if it would, or if the write is admitted.</param>
-    public bool TryAdmit(Transaction txn, TimeSpan? waitTime, out WriteResult.Rejected? refusal)
+    public bool TryAdmit(Transaction txn, SizeClaim claim, TimeSpan waitTime, out WriteResult.Rejected? refusal)
     {
         refusal = null;
-
-        // A command such as RENAME or XACK can add a few bytes, and is not refused for that.
-        var isLimited = IsEnforced
-            && txn.Growth is { HasAddedData: true } or { HasAllowOomData: true } or { HasMovedKey: true };
-        var (growthBytes, largestKeyBytes) = isLimited ? txn.MeasureWrites(group) : default;
-        var isImport = txn.Entry is { SlotChange: not SlotChange.None };
-
-        // Slots that have been handed over cannot go back, and no shard serves them until all their keys are here.
-        var isCopyingAgain = txn.Catalog.Slots?.Move is { IsHandover: true, SourceIndex: 0 };
-        if (growthBytes <= 0 || (isCopyingAgain && isImport))
+        var (growthBytes, largestKeyBytes) = IsEnforced && !claim.IsExempt ? txn.MeasureWrites(group) : default;
+        if (growthBytes <= 0)
         {
             return true;
         }
@@ -104,7 +97,7 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
         var excessBytes = totals.SizeBytes - group.MaxBytes;
         if (group.Policy.CountCandidates(totals) == 0)
         {
-            if (excessBytes > 0 && excessBytes > GetOverdraftBytes(txn))
+            if (excessBytes > claim.OverdraftShare * SlackBytes)
             {
                 refusal = Refuse(
                     $"No key can be evicted under {group.Policy.Name}, and {totals.SizeBytes} bytes do not fit",
@@ -114,17 +107,8 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
             return refusal is null;
         }
 
-        // After a SWAPDB of its own, the excess is not one that eviction would see.
-        var canWait = waitTime is not null && txn.Catalog == txn.Source.Catalog;
-        if (!canWait || (!HasWaiters && (excessBytes <= 0 || excessBytes + growthBytes <= SlackBytes)))
-        {
-            return true;
-        }
-
-        // Eviction may find only keys of moving slots, and catches up when the move has ended. An import gets no
-        // such allowance, because its keys may never become evictable.
-        var hasForeignKeys = txn.Catalog.Slots is { HasForeignKeys: true };
-        if (hasForeignKeys && !isImport && excessBytes + growthBytes <= group.MaxBytes)
+        var fits = !HasWaiters && (excessBytes <= 0 || excessBytes + growthBytes <= SlackBytes);
+        if (fits || !claim.CanWait || (claim.MayDouble && excessBytes + growthBytes <= group.MaxBytes))
         {
             return true;
         }
@@ -136,26 +120,11 @@ internal sealed class SizeLimit(EvictionGroup group, StateMachine state)
             return true;
         }
 
-        if (waitTime >= MoveTimeout && hasForeignKeys)
-        {
-            var remedy = isImport ? "Raise it, and move them again." : "Raise it, or wait until the move has ended.";
-            refusal = Refuse("The keys of moving slots do not fit", remedy);
-            return false;
-        }
-
-        HasWaiters = true;
         return false;
     }
 
-    // As under the quota, the workers of a full queue must be able to work it off, and allow-oom leaves them room.
-    private long GetOverdraftBytes(Transaction txn) => txn switch
-    {
-        { ConsumesData: true } => SlackBytes,
-        { Growth: { HasAllowOomData: true, HasAddedData: false } } => SlackBytes / 2,
-        _ => 0,
-    };
-
-    private WriteResult.Rejected Refuse(string problem, string remedy)
+    /// <summary>Returns the result of a write that does not fit, with the name and the value of the limit.</summary>
+    public WriteResult.Rejected Refuse(string problem, string remedy)
     {
         var parameter = new EvictionParameter(group.OwnDatabase, IsPolicy: false);
         return new WriteResult.Rejected($"{problem} into {parameter.Name}, which is {group.MaxBytes} bytes. {remedy}")

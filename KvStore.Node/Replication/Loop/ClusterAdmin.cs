@@ -3,8 +3,8 @@ using KvStore.Node.Execution;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// The operations that change the cluster's settings, its leader or its members (Rules 13 and 22 in
-/// docs/replication.md). Each waits for its outcome. Thread-safe.
+/// The operations that change the cluster's settings, its leader or its members (Rule 22 in docs/replication.md, and
+/// Rule 13). Each waits for its outcome. Thread-safe.
 /// </summary>
 internal sealed class ClusterAdmin(ReplicationLoop loop, NodeStatus status, CommandExecutor executor, TimeProvider time)
 {
@@ -51,7 +51,7 @@ internal sealed class ClusterAdmin(ReplicationLoop loop, NodeStatus status, Comm
 
         return $"{to} is now the preferred leader, but could not take over yet. "
             + "It will once it has caught up, and its disk, its free space and its links have been about as good as "
-            + "the other nodes' for a while. See \"Who leads\" in docs/replication.md.";
+            + "the other nodes' for a while. See \"Who leads\" in docs/replication-policies.md.";
     }
 
     /// <summary>Prepares a shutdown. A leader transfers leadership to a follower and waits for the transfer.</summary>

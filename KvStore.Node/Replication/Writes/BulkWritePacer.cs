@@ -24,7 +24,6 @@ internal sealed class BulkWritePacer(CommandScheduler scheduler, int shareBytes)
 
     private static readonly TimeSpan MaxRest = TimeSpan.FromMilliseconds(100); // A stall must not count three times.
 
-    private readonly Queue<PendingCommand> _postponed = new();
     private readonly Dictionary<CommandPipeline, long> _bytesByPipeline = [];
     private long _bulkBytes;
     private bool _hasSmallWriter; // Whether a client without a pipeline has made a small write in this iteration.
@@ -34,12 +33,12 @@ internal sealed class BulkWritePacer(CommandScheduler scheduler, int shareBytes)
     private TimeSpan _renewedAt;
     private TimeSpan? _restsUntil;
 
-    /// <summary>When the postponed commands need an iteration, in monotonic time; null if there are none.</summary>
-    public TimeSpan? NextTimer => _postponed.Count == 0 ? null : _restsUntil ?? _renewedAt;
+    /// <summary>When the held commands need an iteration, in monotonic time; null if there are none.</summary>
+    public TimeSpan? NextTimer => scheduler.IsHolding(WaitReason.BulkLoad) ? _restsUntil ?? _renewedAt : null;
 
     private int MinBulkBytes => shareBytes / BulkWriteDivisor;
 
-    /// <summary>Resumes the postponed commands and renews the shares, unless the load has to rest.</summary>
+    /// <summary>Releases the held commands and renews the shares, unless the load has to rest.</summary>
     /// <param name="now">The current monotonic time.</param>
     public void BeginIteration(bool isBulkLoad, TimeSpan now)
     {
@@ -53,7 +52,7 @@ internal sealed class BulkWritePacer(CommandScheduler scheduler, int shareBytes)
         _pacesUntil = _hasSmallWriter ? now + PacingTime : _pacesUntil;
         _bytesByPipeline.Clear();
         (_hasSmallWriter, _isBulkLoad, _isPacing) = (false, isBulkLoad, isBulkLoad && now < _pacesUntil);
-        if (_isPacing && _postponed.Count > 0 && _bulkBytes > shareBytes)
+        if (_isPacing && scheduler.IsHolding(WaitReason.BulkLoad) && _bulkBytes > shareBytes)
         {
             var rest = RestFactor * (now - _renewedAt);
             _restsUntil ??= now + (rest < MaxRest ? rest : MaxRest);
@@ -64,14 +63,11 @@ internal sealed class BulkWritePacer(CommandScheduler scheduler, int shareBytes)
         }
 
         (_bulkBytes, _renewedAt, _restsUntil) = (0, now, null);
-        while (_postponed.TryDequeue(out var command))
-        {
-            scheduler.Resume(command);
-        }
+        scheduler.Release(WaitReason.BulkLoad);
     }
 
-    /// <summary>Sets a command aside, with the later ones of its connection, if its share is used up.</summary>
-    public bool TryPostpone(PendingCommand command)
+    /// <summary>Returns whether a command has to wait, because its share is used up.</summary>
+    public bool MustWait(PendingCommand command)
     {
         // Other commands can wait for a long run, and a blocked command has a claim to the value that has woken it.
         if (!_isPacing || command.Mode.IsOnDedicatedThread || command.Mode.IsPinned || command.BlockingKeys is not null)
@@ -81,15 +77,7 @@ internal sealed class BulkWritePacer(CommandScheduler scheduler, int shareBytes)
 
         var pipelineBytes = command.Pipeline is { } pipeline ? _bytesByPipeline.GetValueOrDefault(pipeline) : 0;
         var isBulkWrite = command.IsExecuted && command.Transaction?.Budget.WrittenBytes > MinBulkBytes;
-        var usedBytes = Math.Max(pipelineBytes, isBulkWrite ? _bulkBytes : 0);
-        if (usedBytes <= shareBytes)
-        {
-            return false;
-        }
-
-        CommandScheduler.Suspend(command);
-        _postponed.Enqueue(command);
-        return true;
+        return Math.Max(pipelineBytes, isBulkWrite ? _bulkBytes : 0) > shareBytes;
     }
 
     /// <summary>Counts a command's entry toward the shares.</summary>

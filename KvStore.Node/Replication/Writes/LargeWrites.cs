@@ -43,7 +43,6 @@ internal sealed class LargeWrites(
     /// <summary>Starts the run of a validated large command, or makes the command wait for its turn.</summary>
     public void StartRunOrWait(PendingCommand command)
     {
-        CommandScheduler.Suspend(command);
         if (!_waiting.TryPeek(out var current) || current != command)
         {
             _waiting.Enqueue(command);
@@ -52,10 +51,12 @@ internal sealed class LargeWrites(
 
         if (_waiting.Peek() != command)
         {
+            scheduler.Suspend(command, WaitReason.LargeWrite);
             command.DiscardExecution();
             return;
         }
 
+        scheduler.Suspend(command, WaitReason.Fragments);
         appender.ProposeBatch();
         command.Transaction!.Entry!.PrepareForFragments();
         _run = new FragmentedWrite(command, appender.NextIndex, raft, options.Limits, clock);

@@ -29,7 +29,9 @@ public sealed class WriteTraceTests : IAsyncLifetime
         var write = (await cluster.Client.PutKeyTracedAsync("k", "v", _traceId)).AssertOk();
 
         // The request, the quorum wait and the fsync, plus "replicate", "append" and "simulated lag" per follower.
-        await _receiver.WaitForAsync(() => GetSpans().Count == 3 + (5 * 3), Deadline);
+        // A new leader can also make the write wait.
+        await _receiver.WaitForAsync(
+            () => GetSpans().Count(span => !span.Attributes.ContainsKey("kvstore.reason")) == 3 + (5 * 3), Deadline);
         var spans = GetSpans();
         var request = Assert.Single(spans, span => span.Kind == ActivityKind.Server);
         Assert.Equal(write.GetInt64("version"), request.Attributes["kvstore.version"]);
@@ -59,6 +61,22 @@ public sealed class WriteTraceTests : IAsyncLifetime
         Assert.Equal(request.SpanId, wait.ParentSpanId);
         Assert.Equal(ActivityStatusCode.Unset, wait.Status);
         Assert.InRange(wait.End, replications[2].End, request.End);
+    }
+
+    [Fact]
+    public async Task A_write_that_waits_before_it_is_logged_has_the_reason_in_its_trace_and_in_a_metric()
+    {
+        await using var cluster = await StartClusterAsync(size: 2, []);
+        using var redis = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+
+        await redis.ExecutePipelineAsync($"TRACEPARENT {CreateTraceParent()}", $"SET k {new string('v', 3 << 20)}");
+
+        var wait = await WaitForSpanAsync("wait for fragments");
+        Assert.Equal((await WaitForSpanAsync("SET")).SpanId, wait.ParentSpanId);
+        Assert.Equal("fragments", wait.Attributes["kvstore.reason"]);
+        var metrics = await cluster.Client.GetStringAsync("/metrics");
+        Assert.Matches("""kvstore_write_waits_total{.*kvstore_reason="fragments".*} 1\b""", metrics);
+        Assert.Matches("""kvstore_write_wait_time_seconds_total{.*kvstore_reason="quota".*} 0\b""", metrics);
     }
 
     [Fact]

@@ -130,18 +130,18 @@ public enum InjectedBug
     /// <summary>A pipelined read that meets a full log runs again later, after its connection's next write.</summary>
     [Mutation("[[private PendingCommand? _postponed; ]]private long _lastClockReadUs;")]
     [Mutation("""
-        [[if (BUG && isLogFull && command.IsReadOnly && _postponed is null)
+        [[if (BUG && admission.IsLogFull && command.IsReadOnly && _postponed is null)
         {
             _postponed = command;
             continue;
         }
 
-        if (BUG && !isLogFull && _postponed?.Pipeline is { } waiting && waiting == command.Pipeline)
+        if (BUG && !admission.IsLogFull && _postponed?.Pipeline is { } waiting && waiting == command.Pipeline)
         {
             scheduler.Resume(_postponed);
             _postponed = null;
         }
-        ]]var verdict = CheckAdmission(command, isLogFull)
+        ]]var verdict = admission.CheckCommand(command)
         """)]
     RejectedReadRunsLater,
 
@@ -177,7 +177,7 @@ public enum InjectedBug
     FieldExpiryNotValidated,
 
     /// <summary>A new leader renews a key that its predecessor, who still has a lease, may find expired.</summary>
-    [Mutation("if ([[!BUG && ]]txn.Entry is not null && raft.PreviousLeaseExpiresAt")]
+    [Mutation("if ([[!BUG && ]]MustOutwaitPreviousLease && txn")]
     RenewalIgnoresPreviousLease,
 
     /// <summary>A command is logged although an earlier entry has read the same or a later <c>TIME</c>.</summary>
@@ -313,7 +313,7 @@ public enum InjectedBug
     /// <summary>A write that is refused for lack of space is logged all the same.</summary>
     [Mutation("""
         case Verdict.Respond response:
-        [[if (BUG && response.Result is WriteResult.Rejected { IsOutOfSpace: true } && _largeWrites.Run is null)
+        [[if (BUG && response.Result is WriteResult.Rejected { IsOutOfSpace: true } && largeWrites.Run is null)
         {
             appender.AppendWithoutClient(command);
         }]]

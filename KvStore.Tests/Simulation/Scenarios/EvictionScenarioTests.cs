@@ -184,6 +184,43 @@ public sealed class EvictionScenarioTests
         Assert.True(isAnswered);
     }
 
+    [Theory]
+    [InlineData(true, false, 30)]
+    [InlineData(true, true, 5)]
+    [InlineData(false, false, 30)]
+    [InlineData(false, true, 5)]
+    public void A_wait_for_space_names_its_reason_and_ends_sooner_if_the_client_has_gone(
+        bool isQuota, bool isClientGone, int timeoutSeconds)
+    {
+        _cluster = CreateCluster(new RaftLimits(), quotaBytes: isQuota ? 200_000 : null, writeTimeoutSeconds: 5);
+        Configure(isQuota ? "0" : $"{Limit}", "allkeys-lru");
+        Write(first: 0, count: 100);
+        AssertAllSucceed(100);
+        Leader.WorkerTime = TimeSpan.FromMinutes(2); // Eviction finds no victims in time.
+        Write(first: 100, count: 150);
+        var write = new PendingCommand([], arrivedAt: 1)
+        {
+            Execute = CreatePut(number: 250, ValueBytes, database: 1).Execute,
+            Fingerprint = ++_lastId,
+            ClientClosed = new CancellationToken(canceled: isClientGone),
+        };
+        (WaitReason Reason, TimeSpan Duration) wait = default;
+        Leader.Replica!.Waits.OnEnded = (command, reason, duration, _) =>
+        {
+            if (command == write)
+            {
+                wait = (reason, duration);
+            }
+        };
+
+        Leader.Propose(write, _ => { });
+        _cluster.Wait(31);
+
+        Assert.Equal(isQuota, Assert.IsType<WriteResult.Rejected>(write.Result).IsOutOfSpace);
+        Assert.Equal(isQuota ? WaitReason.Quota : WaitReason.SizeLimit, wait.Reason);
+        Assert.Equal(timeoutSeconds, wait.Duration.TotalSeconds, tolerance: 0.1); // In simulated time.
+    }
+
     [Fact]
     public void An_eviction_that_has_conflicted_with_a_busy_key_spares_it_and_takes_others()
     {
@@ -221,10 +258,13 @@ public sealed class EvictionScenarioTests
         }
     }
 
-    private static Scenario CreateCluster(RaftLimits limits, long? quotaBytes = null)
+    private static Scenario CreateCluster(RaftLimits limits, long? quotaBytes = null, int writeTimeoutSeconds = 60)
     {
+        var timeout = TimeSpan.FromSeconds(writeTimeoutSeconds);
         var cluster = new Scenario(
-            limits: limits, cacheBytes: 8 << 20, configure: options => options with { QuotaBytes = quotaBytes });
+            limits: limits,
+            cacheBytes: 8 << 20,
+            configure: options => options with { QuotaBytes = quotaBytes, WriteTimeout = timeout });
         cluster.World.Machines.ForEach(machine => machine.Disk.Volume = quotaBytes is null ? null : new(1L << 32));
         return cluster;
     }

@@ -1,0 +1,53 @@
+namespace KvStore.Node.Execution;
+
+/// <summary>
+/// Why a write that has reached the replication loop is not in the log yet. Traces and metrics use these names, and
+/// docs/reference/waits.md gives the deadline of each.
+/// </summary>
+internal enum WaitReason
+{
+    /// <summary>The write does not wait.</summary>
+    None,
+
+    /// <summary>All writes wait for more to share their fsync; see <see cref="Execution.GroupCommit"/>.</summary>
+    GroupCommit,
+
+    /// <summary>All writes wait so that the next leader can catch up.</summary>
+    LeadershipTransfer,
+
+    /// <summary>All writes wait until the followers of a new leader have said how much space they have.</summary>
+    HeadroomReports,
+
+    /// <summary>All writes wait until enough of the committed entries are applied.</summary>
+    ApplyBacklog,
+
+    /// <summary>All writes wait for a long command that has conflicted with them too often.</summary>
+    ExclusiveCommand,
+
+    /// <summary>Another large write is being logged, and this one is large too, or must not interrupt it.</summary>
+    LargeWrite,
+
+    /// <summary>The write is large, and its own fragments are being replicated.</summary>
+    Fragments,
+
+    /// <summary>An earlier command of the same connection waits.</summary>
+    EarlierCommand,
+
+    /// <summary>The write runs again on a worker thread, because it needs the disk or takes long.</summary>
+    Worker,
+
+    /// <summary>The write is part of a bulk load, which lets other clients go first.</summary>
+    BulkLoad,
+
+    /// <summary>The write has found a key alive that the previous leader could still report as expired.</summary>
+    PreviousLease,
+
+    /// <summary>The write's proxy has yet to receive earlier replies that the log does not hold.</summary>
+    Proxy,
+
+    /// <summary>Eviction has to bring a database back to its <c>maxmemory</c>.</summary>
+    SizeLimit,
+
+    /// <summary>Eviction and a compaction have to free space on the disk or within the quota.</summary>
+    Quota,
+}

@@ -8,9 +8,7 @@ namespace KvStore.Transport;
 /// A <see cref="PipeWriter"/> that sends to a non-blocking socket on the thread that writes. Data that the kernel does
 /// not accept immediately is queued, and sent when the socket becomes writable.
 /// </summary>
-/// <param name="maxUnsentBytes">
-/// The number of queued bytes above which a send waits. It resumes when the queue has drained to half of that.
-/// </param>
+/// <param name="maxUnsentBytes">The initial <see cref="MaxUnsentBytes"/>.</param>
 /// <param name="account">Is charged for the queue; null if the other side is not a client.</param>
 internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes, MemoryAccount? account)
     : PipeWriter, IValueTaskSource<FlushResult>, ISharingWriter
@@ -42,6 +40,10 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
 
     /// <summary>Completes when the writer is complete and all data is sent, or when the connection fails.</summary>
     public Task Drained => _drained.Task;
+
+    /// <summary>The number of queued bytes above which a send waits, until half of that is left.</summary>
+    /// <remarks>Only the writing thread may set it, between sends.</remarks>
+    public int MaxUnsentBytes { get; set; } = maxUnsentBytes;
 
     /// <summary>The number of bytes sent since the connection was opened. Thread-safe.</summary>
     public long SentBytes => Volatile.Read(ref _sentBytes);
@@ -80,7 +82,7 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
         lock (_gate)
         {
             SendWritten();
-            if (_unsentBytes <= maxUnsentBytes || _isCanceled)
+            if (_unsentBytes <= MaxUnsentBytes || _isCanceled)
             {
                 return new(CreateResult());
             }
@@ -102,7 +104,7 @@ internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes
                 Send();
             }
 
-            if (!_isSendPending || _unsentBytes > maxUnsentBytes / 2)
+            if (!_isSendPending || _unsentBytes > MaxUnsentBytes / 2)
             {
                 return;
             }

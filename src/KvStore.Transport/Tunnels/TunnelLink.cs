@@ -12,11 +12,6 @@ public sealed class TunnelLink(Stream input, Stream output, Action abort)
     // A tunnel carries many clients. With the turn of a single one, its backlog would delay all of them by seconds.
     private const int TurnBytes = 256 << 10;
 
-    private static readonly TimeSpan ProgressPollInterval = TimeSpan.FromMilliseconds(5);
-
-    private long _writtenBytes;
-    private volatile bool _isAborted;
-
     /// <summary>The poller whose thread reads the connection; null with the runtime's sockets.</summary>
     public Poller? Poller { get; init; }
 
@@ -24,11 +19,9 @@ public sealed class TunnelLink(Stream input, Stream output, Action abort)
 
     internal EndPoint? RemoteEndPoint { get; private init; }
 
-    private SocketWriter? Writer { get; init; }
-
     /// <summary>Uses a connection that a listener has accepted.</summary>
     /// <remarks>
-    /// Such a connection would buffer far more output than a tunnel should, so the link watches its progress. It leaves
+    /// Such a connection would buffer far more output than a tunnel should, so the link lowers that limit. It leaves
     /// the memory budget, because closing it would disconnect the clients on all of its streams.
     /// </remarks>
     public static TunnelLink FromAccepted(ConnectionContext connection)
@@ -36,12 +29,12 @@ public sealed class TunnelLink(Stream input, Stream output, Action abort)
         connection.Features.Get<MemoryAccount>()?.Dispose();
         var pipe = connection.Transport;
         connection.SetTurnBytes(TurnBytes);
+        (pipe.Output as SocketWriter)?.MaxUnsentBytes = MaxUnsentBytes;
         return new TunnelLink(pipe.Input.AsStream(), pipe.Output.AsStream(), connection.Abort)
         {
             Poller = connection.GetPoller(),
             LocalEndPoint = connection.LocalEndPoint,
             RemoteEndPoint = connection.RemoteEndPoint,
-            Writer = pipe.Output as SocketWriter,
         };
     }
 
@@ -57,20 +50,8 @@ public sealed class TunnelLink(Stream input, Stream output, Action abort)
     internal ValueTask<int> ReceiveAsync(Memory<byte> buffer) => input.ReadAsync(buffer);
 
     /// <summary>Sends bytes, and waits while the other side does not read.</summary>
-    internal async ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
-    {
-        await output.WriteAsync(bytes);
-        _writtenBytes += bytes.Length;
-        while (_writtenBytes - Writer?.SentBytes > MaxUnsentBytes && !_isAborted)
-        {
-            await Task.Delay(ProgressPollInterval);
-        }
-    }
+    internal ValueTask SendAsync(ReadOnlyMemory<byte> bytes) => output.WriteAsync(bytes);
 
     /// <summary>Breaks the connection. Thread-safe.</summary>
-    public void Abort()
-    {
-        _isAborted = true;
-        abort();
-    }
+    public void Abort() => abort();
 }

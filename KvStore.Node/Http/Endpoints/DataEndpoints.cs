@@ -162,7 +162,7 @@ internal static class DataEndpoints
             DataPages.GetSize(txn, key, row),
             row.ExpiresAtMs == 0 ? null : row.ExpiresAtMs - txn.StartTimeMs,
             position.Index,
-            Precondition.FormatETag(position, txn.Catalog.Slots?.Self));
+            new ShardPosition(position, txn.Catalog.Slots?.Self).ToETag());
     }
 
     // Looking at a key in the Data view must not protect it from eviction.

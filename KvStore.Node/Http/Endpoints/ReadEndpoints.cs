@@ -124,7 +124,7 @@ internal static class ReadEndpoints
         var headers = context.Response.Headers;
         headers[ApiHeaders.SessionToken] = token;
         var shard = SessionToken.GetShard(context);
-        headers.ETag = Precondition.FormatETag(result.Position, shard);
+        headers.ETag = new ShardPosition(result.Position, shard).ToETag();
         if (precondition is null || precondition.IsSatisfiedBy(result, shard))
         {
             memory.OnSendingResponse();

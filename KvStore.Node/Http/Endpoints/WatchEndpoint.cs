@@ -142,11 +142,16 @@ internal sealed class WatchEndpoint(
         var lastEventId = (string?)context.Request.Headers[LastEventIdHeader] ?? after;
         if (lastEventId is not null)
         {
-            var position = SessionToken.FindPosition(context, lastEventId) ?? throw new ApiException(
-                ApiProblem.Unprocessable("The token is another shard's. Watch each shard with a token of its own."));
-            var lastEvent = LogPosition.Parse(position) ?? throw new ApiException(ApiProblem.Unprocessable(
-                $"{LastEventIdHeader} and 'after' must be the ID of an event or a session token, such as 3-17, "
-                + $"not '{ApiProblem.Truncate(lastEventId)}'."));
+            var ownShard = SessionToken.GetShard(context);
+            var (lastEvent, shard) = ShardPosition.Parse(lastEventId, ownShard) ?? throw new ApiException(
+                ApiProblem.Unprocessable(
+                    $"{LastEventIdHeader} and 'after' must be the ID of an event or a session token, such as 3-17, "
+                    + $"not '{ApiProblem.Truncate(lastEventId)}'."));
+            if (shard != ownShard)
+            {
+                throw new ApiException(ApiProblem.Unprocessable(
+                    "The token is another shard's. Watch each shard with a token of its own."));
+            }
 
             // Like a session token, the ID must still be in the log, and this node must catch up with it first.
             var (outcome, _) = await loop.ReadAfterAsync(lastEvent, static _ => true);

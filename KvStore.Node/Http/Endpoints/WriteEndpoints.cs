@@ -169,7 +169,7 @@ internal sealed class WriteEndpoints(
         var token = CreateToken(context, sessionPosition, position);
         var headers = context.Response.Headers;
         headers[ApiHeaders.SessionToken] = token;
-        headers.ETag = Precondition.FormatETag(position, SessionToken.GetShard(context));
+        headers.ETag = new ShardPosition(position, SessionToken.GetShard(context)).ToETag();
 
         var write = request.Writes[0];
         var (text, base64) = request.IsBatch || write.Value is null ? default : ApiJson.ToTextOrBase64(write.Value);

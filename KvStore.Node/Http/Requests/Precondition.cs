@@ -14,11 +14,6 @@ namespace KvStore.Node.Http;
 /// <param name="IfNoneMatch">ETags of which none may match. Null if absent.</param>
 internal sealed record Precondition(IList<EntityTagHeaderValue>? IfMatch, IList<EntityTagHeaderValue>? IfNoneMatch)
 {
-    /// <summary>Returns the quoted ETag of the value that was written at a log position.</summary>
-    /// <param name="shard">The shard of that log, if any. A moved key can have the same position in another.</param>
-    public static string FormatETag(LogPosition position, string? shard) =>
-        shard is null ? $"\"{position}\"" : $"\"{position}@{shard}\"";
-
     /// <summary>
     /// Gives the result of a read the position that HTTP clients see as its version and ETag: that of the key's write,
     /// or of a later <c>SWAPDB</c> or <c>FLUSHDB</c> that replaced the selected database. One entry can write the same
@@ -52,7 +47,7 @@ internal sealed record Precondition(IList<EntityTagHeaderValue>? IfMatch, IList<
     {
         var (text, base64) = KeyEncoding.ToTextOrBase64(key);
         var exists = current.Value is not null;
-        var state = exists ? $"has the ETag {FormatETag(current.Position, shard)}" : "does not exist";
+        var state = exists ? $"has the ETag {new ShardPosition(current.Position, shard).ToETag()}" : "does not exist";
         return new ApiProblem(
             StatusCodes.Status412PreconditionFailed,
             $"The precondition failed: the key '{ApiProblem.Truncate(text ?? base64!)}' {state}.")
@@ -90,7 +85,7 @@ internal sealed record Precondition(IList<EntityTagHeaderValue>? IfMatch, IList<
             return false;
         }
 
-        var currentTag = new EntityTagHeaderValue(FormatETag(current.Position, shard));
+        var currentTag = new EntityTagHeaderValue(new ShardPosition(current.Position, shard).ToETag());
         return tags.Any(tag => tag.Equals(EntityTagHeaderValue.Any) || tag.Compare(currentTag, useStrongComparison));
     }
 

@@ -8,12 +8,12 @@ namespace KvStore.Node.Http;
 /// Handles session tokens. A token is the newest <see cref="LogPosition"/> that a client has observed. A client that
 /// sends its latest token with each request gets read-your-writes and monotonic reads on any node.
 /// </summary>
-/// <remarks>On a shard, a token ends with <c>@</c> and the shard's name, and is no position on others.</remarks>
+/// <remarks>A shard ignores the tokens of the others; see <see cref="ShardPosition"/>.</remarks>
 internal static class SessionToken
 {
     /// <summary>Formats the token of a response.</summary>
     public static string Format(HttpContext context, LogPosition position) =>
-        GetShard(context) is { } shard ? $"{position}@{shard}" : position.ToString();
+        new ShardPosition(position, GetShard(context)).ToString();
 
     /// <summary>Reads the token from the <c>after</c> query parameter or, failing that, from the header.</summary>
     /// <param name="allowQuery">False for an endpoint whose <c>after</c> parameter has another meaning.</param>
@@ -21,27 +21,22 @@ internal static class SessionToken
     /// <exception cref="ApiException">422: the token is malformed.</exception>
     public static LogPosition? Read(HttpContext context, bool allowQuery = true)
     {
-        var token = Find(context.Request, allowQuery);
-        if (token is null || FindPosition(context, token) is not { } position)
+        if (Find(context.Request, allowQuery) is not { } token)
         {
             return null;
         }
 
-        return LogPosition.Parse(position) ?? throw new ApiException(ApiProblem.Unprocessable(
+        var ownShard = GetShard(context);
+        var (position, shard) = ShardPosition.Parse(token, ownShard) ?? throw new ApiException(ApiProblem.Unprocessable(
             $"The session token '{ApiProblem.Truncate(token)}' is invalid. "
             + "Send the token of an earlier response, such as 3-17."));
+        return shard == ownShard ? position : null;
     }
 
     /// <summary>Returns a request's token as it was sent, even if it is another shard's; null if it has none.</summary>
     public static string? Find(HttpRequest request, bool allowQuery = true) =>
         (allowQuery && request.QueryString.HasValue ? (string?)request.Query["after"] : null)
         ?? request.Headers[ApiHeaders.SessionToken];
-
-    /// <summary>Returns a token without its shard's name; null if it is another shard's.</summary>
-    public static string? FindPosition(HttpContext context, string token) =>
-        token.Split('@', 2) is not [var position, var shard] || GetShard(context) is not { } own ? token
-        : shard == own ? position
-        : null;
 
     /// <summary>Builds the 410 response for a session whose log position was overwritten after a failover.</summary>
     public static ApiProblem SessionLost(LogPosition sessionPosition) => new(

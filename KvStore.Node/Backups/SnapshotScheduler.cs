@@ -195,7 +195,11 @@ internal sealed class SnapshotScheduler(
             || restartIndex > latest?.Index
             || history.GapMarkers.Any(marker => marker.Index > latest?.Index && marker.Index <= archivedIndex);
         _damagedFolders.IntersectWith(history.Snapshots.Select(snapshot => snapshot.Folder));
-        _damage = _damagedFolders.Count > 0 ? _damage : DescribeMissingPart(history);
+        if (_damagedFolders.Count == 0)
+        {
+            _damage = DescribeMissingPart(history);
+        }
+
         Volatile.Write(ref _listedRestartIndex, restartIndex);
         _nextListingAtMs = context.NowMs + PruneIntervalMs;
         return history;

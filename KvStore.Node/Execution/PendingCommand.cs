@@ -213,7 +213,10 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     public void EndExclusive(bool isTimedOut)
     {
         Mode = ExecutionMode.Dedicated;
-        ConflictCount = isTimedOut ? ExecutionPolicy.MaxConflicts : ConflictCount;
+        if (isTimedOut)
+        {
+            ConflictCount = ExecutionPolicy.MaxConflicts;
+        }
     }
 
     public void OnQueued() => MoveTo(Queued, isAllowed: State is Executing or Queued or Offloaded);

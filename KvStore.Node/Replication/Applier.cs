@@ -81,7 +81,11 @@ internal sealed class Applier(
         }
 
         var now = clock.Elapsed;
-        _lastAdvance = targetIndex == _lastAdvance.Index ? _lastAdvance : (targetIndex, now);
+        if (targetIndex != _lastAdvance.Index)
+        {
+            _lastAdvance = (targetIndex, now);
+        }
+
         var isIndexing = state.IsIndexing;
         var bulkLoad = state.BulkLoad;
         var collectsEntries = !isIndexing || bulkLoad is BulkLoad.Rows or BulkLoad.Blobs;
@@ -89,7 +93,10 @@ internal sealed class Applier(
         if (collectsEntries)
         {
             var quietAt = _lastAdvance.At + ApplyInterval;
-            dueAt = quietAt < dueAt ? quietAt : dueAt;
+            if (quietAt < dueAt)
+            {
+                dueAt = quietAt;
+            }
         }
 
         // A bulk load of blobs is applied in small batches. They trail the log, because the validation of a write with

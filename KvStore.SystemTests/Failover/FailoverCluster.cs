@@ -60,7 +60,10 @@ internal sealed class FailoverCluster(ITestOutputHelper output) : IAsyncDisposab
         {
             foreach (var node in Nodes.RunningNodes)
             {
-                leader = (await node.GetJsonAsync("/")).GetString("role") == "leader" ? node : leader;
+                if ((await node.GetJsonAsync("/")).GetString("role") == "leader")
+                {
+                    leader = node;
+                }
             }
 
             return leader is not null;

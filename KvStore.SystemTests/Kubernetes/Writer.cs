@@ -74,7 +74,10 @@ internal sealed class Writer(string name, Func<string, CancellationToken, Task> 
         lock (_gate)
         {
             _acknowledged.Add(key);
-            _longestPause = pause > _longestPause ? pause : _longestPause;
+            if (pause > _longestPause)
+            {
+                _longestPause = pause;
+            }
         }
 
         Volatile.Read(ref _nextAcknowledgement)?.TrySetResult();

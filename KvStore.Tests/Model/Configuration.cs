@@ -26,8 +26,15 @@ internal sealed class Configuration
         Members = members;
         for (var node = 0; node < members.Length; node++)
         {
-            OldHalf = members[node].Role is Role.Voter or Role.Outgoing ? OldHalf.With(node) : OldHalf;
-            NewHalf = members[node].Role is Role.Voter or Role.Incoming ? NewHalf.With(node) : NewHalf;
+            if (members[node].Role is Role.Voter or Role.Outgoing)
+            {
+                OldHalf = OldHalf.With(node);
+            }
+
+            if (members[node].Role is Role.Voter or Role.Incoming)
+            {
+                NewHalf = NewHalf.With(node);
+            }
         }
     }
 

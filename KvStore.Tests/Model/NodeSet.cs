@@ -14,7 +14,10 @@ internal readonly record struct NodeSet(uint Bits)
         var set = default(NodeSet);
         for (var node = 0; node < nodeCount; node++)
         {
-            set = isIncluded(node) ? set.With(node) : set;
+            if (isIncluded(node))
+            {
+                set = set.With(node);
+            }
         }
 
         return set;

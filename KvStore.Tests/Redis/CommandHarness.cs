@@ -340,7 +340,11 @@ internal sealed class CommandHarness : IDisposable
             reply = e.Reply;
         }
 
-        Database = reply.Kind == ReplyKind.Error ? Database : txn.Database;
+        if (reply.Kind != ReplyKind.Error)
+        {
+            Database = txn.Database;
+        }
+
         Steps = txn.Budget.Steps;
         GrowsData = txn.GrowsData;
         RowsRead = txn.Budget.RowsRead;

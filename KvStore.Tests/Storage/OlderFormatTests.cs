@@ -45,7 +45,11 @@ public sealed class OlderFormatTests
         {
             // Only the rows stay as they were, as they do in a snapshot. Each has the fields of an inline mutation.
             var rows = entry.OldMutations.Select(encoded => Entry.Parser.ParseFrom(encoded).GetRow(0)).ToList();
-            entry.PackedRows = rows.Count > 0 ? RowBlock.Pack(rows) : entry.PackedRows;
+            if (rows.Count > 0)
+            {
+                entry.PackedRows = RowBlock.Pack(rows);
+            }
+
             entry.OldMutations.Clear();
             store.Append(entry.WithReplaced(store.Store));
         }

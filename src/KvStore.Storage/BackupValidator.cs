@@ -174,7 +174,11 @@ public sealed class BackupValidator(long index, int chunkCount)
 
     private void AddFragment(SnapshotChunk chunk)
     {
-        _blockBytes = _block is null ? chunk.FragmentedBlockBytes : _blockBytes;
+        if (_block is null)
+        {
+            _blockBytes = chunk.FragmentedBlockBytes;
+        }
+
         _block ??= new ArrayBufferWriter<byte>();
         _block.Write(chunk.BlockFragment.Span);
         Require(

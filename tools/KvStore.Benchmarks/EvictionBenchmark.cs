@@ -214,7 +214,11 @@ internal sealed class EvictionBenchmark(IAnsiConsole console, BenchSettings sett
             for (var i = 0; i < WritesPerRequest; i++)
             {
                 // The same sequence of names starts again.
-                random = mode == WriteMode.Overwriting && ++writtenCount % settings.Keys == 0 ? new Random(1) : random;
+                if (mode == WriteMode.Overwriting && ++writtenCount % settings.Keys == 0)
+                {
+                    random = new Random(1);
+                }
+
                 request.WriteCommand("SET", 2).Name("key", random.Next()).RandomValue(settings.ValueBytes);
             }
         }

@@ -102,7 +102,11 @@ internal sealed class LargeDataRun(
                     yield return first;
                 }
 
-                firstHalf = step == ProgressSteps / 2 ? clock.Elapsed : firstHalf;
+                if (step == ProgressSteps / 2)
+                {
+                    firstHalf = clock.Elapsed;
+                }
+
                 console.WriteLine($"    {100 * step / ProgressSteps,3}% after {clock.Elapsed.TotalSeconds:0.0} s");
             }
         }

@@ -77,7 +77,10 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
         {
             var watch = Stopwatch.StartNew();
             await database.StringIncrementAsync($"{MovingTag}count");
-            longest = watch.Elapsed > longest ? watch.Elapsed : longest;
+            if (watch.Elapsed > longest)
+            {
+                longest = watch.Elapsed;
+            }
         }
 
         return longest;

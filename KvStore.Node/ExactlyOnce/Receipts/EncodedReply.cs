@@ -41,7 +41,10 @@ internal sealed class EncodedReply : IBufferWriter<byte>, ISharingWriter
     void IBufferWriter<byte>.Advance(int count)
     {
         Add(_reserved[..count]);
-        _free = _reserved.Equals(_free) ? _free[count..] : _free;
+        if (_reserved.Equals(_free))
+        {
+            _free = _free[count..];
+        }
     }
 
     void ISharingWriter.WriteShared(ReadOnlyMemory<byte> bytes) => Add(bytes);
@@ -55,7 +58,11 @@ internal sealed class EncodedReply : IBufferWriter<byte>, ISharingWriter
             return _reserved = Allocate(bytes);
         }
 
-        _free = fits ? _free : Allocate(BufferBytes);
+        if (!fits)
+        {
+            _free = Allocate(BufferBytes);
+        }
+
         return _reserved = _free;
     }
 

@@ -100,7 +100,10 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
             var position = 0L;
             foreach (var (first, last) in _omitted)
             {
-                position = first <= start ? Math.Max(position, Math.Min(last, start)) : position;
+                if (first <= start)
+                {
+                    position = Math.Max(position, Math.Min(last, start));
+                }
             }
 
             return position;

@@ -61,7 +61,11 @@ internal static class LargeValueJson
         // A key cannot contain this text, because its quotes would be escaped.
         var placeholder = json.AsSpan().IndexOf("\"value\":\"\""u8);
         var isText = placeholder >= 0;
-        placeholder = isText ? placeholder : json.AsSpan().IndexOf("\"value_base64\":\"\""u8);
+        if (!isText)
+        {
+            placeholder = json.AsSpan().IndexOf("\"value_base64\":\"\""u8);
+        }
+
         var valueStart = Array.IndexOf(json, (byte)':', placeholder) + 1;
         var body = context.Response.BodyWriter;
         body.Write(json.AsSpan(..valueStart));

@@ -92,7 +92,11 @@ internal sealed class ClientReads(RedisConnection connection)
                 // A reply that has to wait for room is dropped meanwhile, and then read again.
                 var reserving = account.TryReserveAsync(MemoryUse.Commands, bytes, _server.Stopping);
                 var sideEffects = run.SideEffects;
-                run = reserving.IsCompleted ? run : null;
+                if (!reserving.IsCompleted)
+                {
+                    run = null;
+                }
+
                 if (!await reserving)
                 {
                     sideEffects?.Apply();

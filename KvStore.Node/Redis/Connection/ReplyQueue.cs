@@ -176,7 +176,10 @@ internal sealed class ReplyQueue(
 
         try
         {
-            reply = command is null ? reply : await command.GetReplyAsync();
+            if (command is not null)
+            {
+                reply = await command.GetReplyAsync();
+            }
         }
         catch (LeadershipLostException) when (_relay is { HasUnansweredWrite: false })
         {

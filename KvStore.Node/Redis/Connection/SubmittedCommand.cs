@@ -339,7 +339,11 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     private void ThrowIfLeadershipLost(RelayedSession relay, WriteResult result)
     {
         relay.HasUnansweredWrite |= IsLogged && !MustBlockAgain;
-        relay.LoggedPosition = IsLogged ? _relayedRequest.End : relay.LoggedPosition;
+        if (IsLogged)
+        {
+            relay.LoggedPosition = _relayedRequest.End;
+        }
+
         if (result.NeedsAnotherLeader
             || result is WriteResult.Unknown { IsCommitted: false }
             || (result is WriteResult.Unknown && !_connection.Server.Status.IsWritableLeader))

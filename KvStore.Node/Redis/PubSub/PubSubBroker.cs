@@ -323,7 +323,11 @@ internal sealed class PubSubBroker(PubSubRelay relay, TimeProvider time)
         var message = new ArrayBufferWriter<byte>(maxBytes);
         Reply.Push(items).WriteTo(message, isResp3: true);
         var bytes = MemoryMarshal.AsMemory(message.WrittenMemory);
-        bytes = subscribers.Length > 1 && bytes.Length >= MinSharedBytes ? new SharedBuffer(bytes).Memory : bytes;
+        if (subscribers.Length > 1 && bytes.Length >= MinSharedBytes)
+        {
+            bytes = new SharedBuffer(bytes).Memory;
+        }
+
         foreach (var subscriber in subscribers)
         {
             subscriber.Enqueue(kind, name, bytes);

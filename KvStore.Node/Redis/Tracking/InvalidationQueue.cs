@@ -143,7 +143,10 @@ internal sealed class InvalidationQueue(long clientId, MemoryAccount account, Ac
                 var key = _ownKeys.Dequeue().Key;
                 keys.Add(key);
                 _ownBytes -= key.Length + KeyOverheadBytes;
-                _ownKeys = _ownKeys.Count > 0 ? _ownKeys : null;
+                if (_ownKeys.Count == 0)
+                {
+                    _ownKeys = null;
+                }
             }
 
             _charge.Set(_bytes + _ownBytes);

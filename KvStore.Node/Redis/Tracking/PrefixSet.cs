@@ -38,7 +38,11 @@ internal sealed class PrefixSet(ByteString[] sorted, long bytes)
         foreach (var (_, prefix) in added)
         {
             var index = Array.BinarySearch(sorted, prefix, ByteOrder);
-            index = index < 0 ? ~index : index;
+            if (index < 0)
+            {
+                index = ~index;
+            }
+
             foreach (var neighbor in sorted[Math.Max(index - 1, 0)..Math.Min(index + 1, sorted.Length)])
             {
                 ThrowIfOverlapping(prefix, neighbor);

@@ -18,10 +18,18 @@ internal sealed class SharedTimeout
     public bool AppliesTo(long neededBytes, bool hasWaitedEnough, TimeSpan now, bool canFit = true)
     {
         var isShared = now - _lastAt < MaxGap && now - _timedOutAt < MaxDuration && 2 * neededBytes >= _neededBytes;
-        _timedOutAt = hasWaitedEnough ? now : _timedOutAt;
+        if (hasWaitedEnough)
+        {
+            _timedOutAt = now;
+        }
+
         if (hasWaitedEnough || (isShared && canFit))
         {
-            _neededBytes = isShared ? _neededBytes : neededBytes;
+            if (!isShared)
+            {
+                _neededBytes = neededBytes;
+            }
+
             _lastAt = now;
         }
 

@@ -58,7 +58,11 @@ internal sealed class LoopSignal(Poller? poller = null)
             var startedAt = Stopwatch.GetTimestamp();
             Sleep(timeout);
             var overrun = Stopwatch.GetElapsedTime(startedAt) - timeout;
-            overslept = overrun > overslept ? overrun : overslept;
+            if (overrun > overslept)
+            {
+                overslept = overrun;
+            }
+
             timeout = _nextTimeout ?? TimeSpan.Zero;
         }
         while (!Interlocked.Exchange(ref _isWoken, false) && timeout > TimeSpan.Zero);

@@ -20,7 +20,10 @@ internal sealed class PendingReads(RaftNode raftNode, TimeSpan timeout)
             var deadline = _linearizable is [var oldest, ..] ? oldest.Deadline : TimeSpan.MaxValue;
             foreach (var waiter in _waiters)
             {
-                deadline = waiter.Deadline < deadline ? waiter.Deadline : deadline;
+                if (waiter.Deadline < deadline)
+                {
+                    deadline = waiter.Deadline;
+                }
             }
 
             return deadline;
@@ -54,7 +57,11 @@ internal sealed class PendingReads(RaftNode raftNode, TimeSpan timeout)
 
         // A new leader's first commit also ensures that the writes that it lacks can no longer take effect. A client
         // can therefore read to learn the fate of a write with an unknown outcome.
-        index = _raft.Terms.TermAt(_raft.CommitIndex) == term ? index : Math.Max(index, _raft.LastIndex);
+        if (_raft.Terms.TermAt(_raft.CommitIndex) != term)
+        {
+            index = Math.Max(index, _raft.LastIndex);
+        }
+
         _linearizable.Add(new Waiter(Check, now + timeout, complete));
 
         ReadOutcome? Check() =>

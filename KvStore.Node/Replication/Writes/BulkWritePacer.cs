@@ -45,11 +45,19 @@ internal sealed class BulkWritePacer(CommandScheduler scheduler, int shareBytes)
         // The load's own connections also write little at times, as at the end of a burst.
         foreach (var (pipeline, bytes) in _bytesByPipeline)
         {
-            pipeline.LoadsUntil = bytes > MinBulkBytes ? now + PacingTime : pipeline.LoadsUntil;
+            if (bytes > MinBulkBytes)
+            {
+                pipeline.LoadsUntil = now + PacingTime;
+            }
+
             _hasSmallWriter |= now >= pipeline.LoadsUntil;
         }
 
-        _pacesUntil = _hasSmallWriter ? now + PacingTime : _pacesUntil;
+        if (_hasSmallWriter)
+        {
+            _pacesUntil = now + PacingTime;
+        }
+
         _bytesByPipeline.Clear();
         (_hasSmallWriter, _isBulkLoad, _isPacing) = (false, isBulkLoad, isBulkLoad && now < _pacesUntil);
         if (_isPacing && scheduler.IsHolding(WaitReason.BulkLoad) && _bulkBytes > shareBytes)

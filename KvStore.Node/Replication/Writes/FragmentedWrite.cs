@@ -95,7 +95,11 @@ internal sealed class FragmentedWrite(
         _write.Fragment.FirstKey = firstKey;
         _write.Fragment.EventsBytes = _events.Length;
         _write.PackedRows = ByteString.Empty;
-        _write.Events = _events.IsEmpty ? _write.Events : ByteString.Empty;
+        if (!_events.IsEmpty)
+        {
+            _write.Events = ByteString.Empty;
+        }
+
         command.LargeReply = null;
     }
 

@@ -86,7 +86,10 @@ internal sealed class LogAppender(
         var writeQuorum = _raft.Settings!.WriteQuorum;
         try
         {
-            writeQuorum = index < _raft.FirstIndex ? writeQuorum : store.ReadEntry(index)!.WriteQuorum;
+            if (index >= _raft.FirstIndex)
+            {
+                writeQuorum = store.ReadEntry(index)!.WriteQuorum;
+            }
         }
         catch (CorruptionException)
         {

@@ -38,7 +38,11 @@ internal sealed class WriteStatistics(TimeProvider time)
     {
         if (IsClientWrite(write))
         {
-            _timelines = _timelines.Length > 0 ? _timelines : new WriteTimeline?[TimelineCapacity];
+            if (_timelines.Length == 0)
+            {
+                _timelines = new WriteTimeline?[TimelineCapacity];
+            }
+
             ref var timeline = ref _timelines[GetSlot(write.Position.Index)];
             timeline ??= new WriteTimeline(time);
             timeline.Begin(write, Followers);

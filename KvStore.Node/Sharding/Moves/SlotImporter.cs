@@ -57,7 +57,11 @@ internal sealed class SlotImporter(MoveContext context)
     /// <returns>The committed map afterwards.</returns>
     public async Task<SlotMap> RunAsync(SlotMap map, CancellationToken cancellationToken)
     {
-        map = map.Move!.SourceIndex == 0 ? await CopySnapshotAsync(map, cancellationToken) : map;
+        if (map.Move!.SourceIndex == 0)
+        {
+            map = await CopySnapshotAsync(map, cancellationToken);
+        }
+
         var leastBacklog = long.MaxValue;
         var pullsWithoutGain = 0;
         var deferrals = 0;

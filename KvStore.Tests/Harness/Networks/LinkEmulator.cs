@@ -84,7 +84,11 @@ internal sealed partial class LinkEmulator : IDisposable
             }
 
             var wait = _inFlight.TryPeek(out _, out var next) ? next - _clock.Elapsed : TimeSpan.FromMilliseconds(100);
-            wait = wait > TimeSpan.Zero ? wait : TimeSpan.Zero;
+            if (wait <= TimeSpan.Zero)
+            {
+                wait = TimeSpan.Zero;
+            }
+
             _ = Poll(files, files.Length, new TimeSpec(wait.Seconds, (long)(wait.TotalNanoseconds % 1e9)), 0);
             for (var from = 0; from < files.Length; from++)
             {

@@ -142,7 +142,11 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             if (hasSuccess)
             {
                 lastProgressAt = world.Time.Now;
-                progressSince = progressSince is null || _gap.IsLong ? lastProgressAt : progressSince;
+                if (progressSince is null || _gap.IsLong)
+                {
+                    progressSince = lastProgressAt;
+                }
+
                 _gap = new WriteGap(world);
             }
             else

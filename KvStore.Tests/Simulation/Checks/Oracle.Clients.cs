@@ -132,7 +132,10 @@ internal sealed partial class Oracle
         var state = GetState(new LogPosition(_committedTerms[appliedIndex], appliedIndex));
         foreach (var entry in cache.Entries.Items)
         {
-            state = entry.IsVisible ? state.Apply(entry.Entry) : state;
+            if (entry.IsVisible)
+            {
+                state = state.Apply(entry.Entry);
+            }
         }
 
         return state;

@@ -37,7 +37,11 @@ internal sealed partial class Oracle
 
             // A missing key is reported at any index at which it was missing.
             var isMissing = result is WriteResult.Unchanged && command.Reads![key].Value is null;
-            latestIndex = isMissing ? latestIndex : index;
+            if (!isMissing)
+            {
+                latestIndex = index;
+            }
+
             world.Count($"pipelined {command.Operations[0].Operation} {result.GetType().Name}");
         }
     }

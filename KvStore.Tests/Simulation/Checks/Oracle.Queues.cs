@@ -50,7 +50,11 @@ internal sealed partial class Oracle
             _strandedSince.TryAdd(pop, raft.Now);
 
             // After a process pause, the first iteration may be the one that finds out.
-            _strandedSince[pop] = raft.State.WasProcessPaused ? raft.Now : _strandedSince[pop];
+            if (raft.State.WasProcessPaused)
+            {
+                _strandedSince[pop] = raft.Now;
+            }
+
             if (raft.Now - _strandedSince[pop] > MaxBlockedWithoutLeadership)
             {
                 Fail($"Blocking: {pop} is still blocked on {machine.Name}, which cannot accept writes.");

@@ -33,7 +33,11 @@ internal static class ClockFaults
 
         var seconds = fault.Random.Pick(0, 0, 10, -10, 3_600, -3_600);
         var voterCount = world.Oracle.PossibleConfigs.SelectMany(config => config.Halves).Min(half => half.Length);
-        seconds = voterCount < MinVotersWithClockBehind ? Math.Abs(seconds) : seconds;
+        if (voterCount < MinVotersWithClockBehind)
+        {
+            seconds = Math.Abs(seconds);
+        }
+
         if (seconds == 0 || voterCount == 1 || world.Time.Now - world.WallClocksCorrectedAt <= SettleTime)
         {
             return null;

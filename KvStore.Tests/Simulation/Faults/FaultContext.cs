@@ -35,7 +35,11 @@ internal sealed class FaultContext
     public void ScheduleRepair(Action repair)
     {
         var delay = PickDuration();
-        Duration = Duration > delay ? Duration : delay;
+        if (Duration <= delay)
+        {
+            Duration = delay;
+        }
+
         _pendingRepairs.Add(repair);
         World.Time.Schedule(delay, () =>
         {

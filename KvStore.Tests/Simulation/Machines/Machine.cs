@@ -100,7 +100,10 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         set
         {
             _deferredDrift = value < 0 && RemainingSyncTime > TimeSpan.Zero ? value : null;
-            _time.Drift = _deferredDrift is null ? value : _time.Drift;
+            if (_deferredDrift is null)
+            {
+                _time.Drift = value;
+            }
         }
     }
 
@@ -670,7 +673,10 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
                 && raft.CommitIndex >= _staleUntilIndex)
             {
                 IsAwaitingPromotion = false;
-                _rejection = _rejection?.StoreId == raft.State.StoreId ? _rejection : null;
+                if (_rejection?.StoreId != raft.State.StoreId)
+                {
+                    _rejection = null;
+                }
             }
 
             _busyUntil = _syncEndsAt;

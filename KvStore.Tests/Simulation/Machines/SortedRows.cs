@@ -32,7 +32,11 @@ internal sealed class SortedRows
         get
         {
             var page = PageStarts.AsSpan().BinarySearch(position);
-            page = page < 0 ? ~page - 1 : page;
+            if (page < 0)
+            {
+                page = ~page - 1;
+            }
+
             return _pages[page].Rows[position - PageStarts[page]];
         }
     }
@@ -192,8 +196,15 @@ internal sealed class SortedRows
         {
             var middle = (page + lastPage) / 2;
             var isLater = key.SequenceCompareTo(_pages[middle].Rows[^1].Key) > 0;
-            page = isLater ? middle + 1 : page;
-            lastPage = isLater ? lastPage : middle;
+            if (isLater)
+            {
+                page = middle + 1;
+            }
+
+            if (!isLater)
+            {
+                lastPage = middle;
+            }
         }
 
         var rows = CollectionsMarshal.AsSpan(_pages[page].Rows);

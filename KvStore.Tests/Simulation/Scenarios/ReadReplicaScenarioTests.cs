@@ -126,7 +126,11 @@ public sealed class ReadReplicaScenarioTests
         }
 
         Assert.InRange(_cluster.GetRaft("leader").FirstIndex, 1, position + 1);
-        disk.Volume = isShort ? SimulatedVolume.Large.Fill(spareBytes: 0) : disk.Volume;
+        if (isShort)
+        {
+            disk.Volume = SimulatedVolume.Large.Fill(spareBytes: 0);
+        }
+
         _cluster.Wait(3);
 
         Assert.Equal(isShort, _cluster.GetRaft("leader").FirstIndex > position + 1);

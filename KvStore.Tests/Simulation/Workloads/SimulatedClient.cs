@@ -244,7 +244,11 @@ internal sealed class SimulatedClient(World world, int clientId)
             if (!isFinished)
             {
                 isFinished = true;
-                _leaderId = outcome == ReadOutcome.Ready ? _leaderId : null;
+                if (outcome != ReadOutcome.Ready)
+                {
+                    _leaderId = null;
+                }
+
                 ScheduleNextRequest();
             }
         }

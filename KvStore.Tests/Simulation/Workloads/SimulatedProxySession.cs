@@ -264,7 +264,10 @@ internal sealed class SimulatedProxySession(World world, long sessionId)
     private void Answer(RelayedExecution execution)
     {
         _answers.Add(execution);
-        _lostTerm = UnansweredCount == 0 ? 0 : _lostTerm;
+        if (UnansweredCount == 0)
+        {
+            _lostTerm = 0;
+        }
     }
 
     private sealed class Connection(Machine machine, Replica replica, ReceiptWriter receipts, TimeSpan delay)

@@ -45,7 +45,11 @@ public sealed class LoginThrottle(TimeProvider time)
     /// <summary>Returns the slot in which the failures of an address are counted.</summary>
     public static int GetSlot(IPAddress? address)
     {
-        address = address is { IsIPv4MappedToIPv6: true } ? address.MapToIPv4() : address;
+        if (address is { IsIPv4MappedToIPv6: true })
+        {
+            address = address.MapToIPv4();
+        }
+
         var bytes = address?.GetAddressBytes() ?? [];
         var hash = default(HashCode); // It has a random seed.
         var isIpv6 = address?.AddressFamily == AddressFamily.InterNetworkV6;

@@ -57,7 +57,11 @@ internal static class ScanCursor
     /// <summary>Returns the cursor that resumes at a position. It is never 0.</summary>
     public static long Create(OrderedRows rows, Position next)
     {
-        next = next.Rank > 2 * next.MaxSize ? next with { Rank = 0, Level = Raise(next.Level) } : next;
+        if (next.Rank > 2 * next.MaxSize)
+        {
+            next = next with { Rank = 0, Level = Raise(next.Level) };
+        }
+
         var rankInUnits = Math.Min(next.Rank / RankUnit, (1 << RankBits) - 1);
         var cursor = Encode(next.Name.Span, ((long)next.Level << RankBits) | rankInUnits);
         if (next.Name.Length > Limits.MaxKeyBytes)

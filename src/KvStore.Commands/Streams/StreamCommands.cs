@@ -96,7 +96,11 @@ internal static class StreamCommands
 
         var metadata = stream.Collection.Metadata;
         stream.LastId = lastId;
-        stream.MaxDeletedId = maxDeletedId > StreamId.Min ? maxDeletedId.Value : stream.MaxDeletedId;
+        if (maxDeletedId > StreamId.Min)
+        {
+            stream.MaxDeletedId = maxDeletedId.Value;
+        }
+
         metadata.EntriesAdded = entriesAdded ?? metadata.EntriesAdded;
         stream.Collection.MarkModified();
         stream.Collection.Notify("xsetid");

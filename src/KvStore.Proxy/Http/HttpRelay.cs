@@ -141,7 +141,11 @@ internal sealed class HttpRelay(
                 startedAt = time.GetTimestamp();
             }
 
-            lostTerm = isNewLoss ? leader.Term : lostTerm;
+            if (isNewLoss)
+            {
+                lostTerm = leader.Term;
+            }
+
             previous = attempt;
             remaining = timeout - time.GetElapsedTime(startedAt);
         }

@@ -150,7 +150,11 @@ internal sealed class RedisEndpoint(
         await opening.WaitAsync(timeout, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         var hasAnswered = opening
             is { IsCompletedSuccessfully: true } or { Exception.InnerException: TunnelRefusedException };
-        _unreachable = hasAnswered ? null : _unreachable;
+        if (hasAnswered)
+        {
+            _unreachable = null;
+        }
+
         return hasAnswered;
     }
 

@@ -111,7 +111,11 @@ internal sealed class SessionState(MemoryAccount account) : IDisposable
         }
 
         _inDoubtPosition = Requests.AwaitedPosition;
-        _publishedPosition = mayHavePublished ? Requests.EndPosition : _publishedPosition;
+        if (mayHavePublished)
+        {
+            _publishedPosition = Requests.EndPosition;
+        }
+
         return true;
     }
 

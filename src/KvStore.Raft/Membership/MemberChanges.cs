@@ -371,7 +371,11 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
             var member = config.Members[i];
             var (url, zone) = GetAnnouncement(member);
             url = member.WasAdded ? member.Url : url ?? member.Url;
-            zone = state.Format >= FormatVersions.ReadReplicas ? zone : member.Zone;
+            if (state.Format < FormatVersions.ReadReplicas)
+            {
+                zone = member.Zone;
+            }
+
             if (url != member.Url || zone != member.Zone)
             {
                 config = config.With(member with { Url = url, Zone = zone });

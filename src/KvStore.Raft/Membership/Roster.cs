@@ -113,7 +113,11 @@ internal sealed class Roster(RaftState state, LogPosition? removedAt)
             ? []
             : Members.UnionBy(_committed?.Members ?? [], member => member.NodeId).ToList();
         listed.RemoveAll(member => member.NodeId == nodeId);
-        PeerMembers = listed.SequenceEqual(PeerMembers) ? PeerMembers : listed;
+        if (!listed.SequenceEqual(PeerMembers))
+        {
+            PeerMembers = listed;
+        }
+
         Peers = new([.. listed.Select(member => GetOrAdd(member.NodeId))]);
         foreach (var peer in _all)
         {

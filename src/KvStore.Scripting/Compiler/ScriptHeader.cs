@@ -62,7 +62,11 @@ internal static class ScriptHeader
         CommandException.ThrowIf(words.Length < 2, "ERR Library name was not given");
 
         var name = words[1][Option.Length..];
-        name = name is ['"', .., '"'] or ['\'', .., '\''] ? name[1..^1] : name;
+        if (name is ['"', .., '"'] or ['\'', .., '\''])
+        {
+            name = name[1..^1];
+        }
+
         CommandException.ThrowIf(!IsValidName(name), $"ERR {InvalidNameError}");
         return name;
     }

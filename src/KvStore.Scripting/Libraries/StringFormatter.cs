@@ -127,7 +127,11 @@ internal static class StringFormatter
             text = text.Insert(exponentIndex >= 0 ? exponentIndex : text.Length, ".");
         }
 
-        text = char.IsAsciiLetterUpper(specifier.Conversion) ? text.ToUpperInvariant() : text;
+        if (char.IsAsciiLetterUpper(specifier.Conversion))
+        {
+            text = text.ToUpperInvariant();
+        }
+
         return PadNumber(GetSign(double.IsNegative(number), specifier), text, specifier, double.IsFinite(number));
     }
 

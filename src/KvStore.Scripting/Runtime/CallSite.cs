@@ -128,7 +128,11 @@ internal readonly record struct CallSite(LuaClosure Function, int Pc)
         for (var pc = 0; pc < endPc; pc++)
         {
             var (first, count) = code[pc].OpCode == OpCode.Test ? (code[pc].A, 1) : code[pc].WrittenRegisters;
-            last = register >= first && register < first + count ? pc : last;
+            if (register >= first && register < first + count)
+            {
+                last = pc;
+            }
+
             if (code[pc] is { OpCode: OpCode.Jmp, SBx: > 0 and var offset } && pc + offset < endPc)
             {
                 pc += offset;

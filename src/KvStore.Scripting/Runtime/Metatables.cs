@@ -61,7 +61,11 @@ internal static class Metatables
     {
         for (var depth = 0; depth < MaxChainLength; depth++)
         {
-            value = value.Type == LuaValueType.String ? call.State.Environment["string"] : value;
+            if (value.Type == LuaValueType.String)
+            {
+                value = call.State.Environment["string"];
+            }
+
             if (!value.TryRead<LuaTable>(out var table))
             {
                 throw call.TypeError("index", value, operand: null);

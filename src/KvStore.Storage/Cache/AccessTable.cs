@@ -37,7 +37,10 @@ internal sealed class AccessTable
         var bucket = GetBucket(hash);
         var position = IndexOf(bucket, hash);
         var count = position < 0 ? 0 : new Slot(bucket[position]).GetCount(nowMs);
-        position = position < 0 ? FindLeastValuable(bucket, index, nowMs, keepsFrequent) : position;
+        if (position < 0)
+        {
+            position = FindLeastValuable(bucket, index, nowMs, keepsFrequent);
+        }
 
         // Storing the same bits would take a hot key's cache line away from the other processors.
         var bits = Slot.Create(hash, count + 1, nowMs, index).Bits;

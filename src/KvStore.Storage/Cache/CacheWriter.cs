@@ -204,7 +204,11 @@ internal sealed class CacheWriter(StateCache cache)
             {
                 var isCreated = created is [var next, ..] && prefix.SequenceEqual(next);
                 AddChange(added, prefix, isCreated ? created[0] : null);
-                created = isCreated ? created[1..] : created;
+                if (isCreated)
+                {
+                    created = created[1..];
+                }
+
                 previous = prefix;
             }
 

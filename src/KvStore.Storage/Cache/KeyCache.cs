@@ -310,7 +310,11 @@ internal sealed class KeyCache
         {
             var record = GetBytes(_head);
             var hasHeader = MemoryMarshal.TryRead(record, out Header header);
-            record = hasHeader ? record[..header.RecordBytes] : record;
+            if (hasHeader)
+            {
+                record = record[..header.RecordBytes];
+            }
+
             if (hasHeader && header.State != RecordState.Dead)
             {
                 var hash = KeyComparer.HashKey(record.Slice(HeaderBytes, header.KeyBytes));

@@ -133,7 +133,11 @@ internal sealed class StateCache(
             version.WasRead = true;
         }
 
-        version = includeHidden ? version : version?.FindVisible();
+        if (!includeHidden)
+        {
+            version = version?.FindVisible();
+        }
+
         result = version?.Row ?? default;
         var isFound = version is not null || Table.Keys.TryRead(key, hash, out result, omitsValue, values);
 

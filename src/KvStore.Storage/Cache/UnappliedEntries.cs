@@ -177,7 +177,11 @@ internal sealed class UnappliedEntries(
     public void CorrectCounts(Func<NamespaceCounts, NamespaceCounts> correct)
     {
         AppliedCounts = correct(AppliedCounts);
-        _tail.Counts = _entries is [] ? AppliedCounts : _tail.Counts;
+        if (_entries is [])
+        {
+            _tail.Counts = AppliedCounts;
+        }
+
         foreach (var entry in _entries.TakeWhile(static entry => !entry.Entry.DeletesAll))
         {
             entry.Counts = correct(entry.Counts);

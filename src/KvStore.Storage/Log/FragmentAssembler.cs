@@ -59,7 +59,11 @@ internal sealed class FragmentAssembler
 
         if (open is null && fragment.FirstIndex == entry.Index)
         {
-            rows = rows.IsEmpty ? GC.AllocateUninitializedArray<byte>(fragment.TotalBytes) : rows;
+            if (rows.IsEmpty)
+            {
+                rows = GC.AllocateUninitializedArray<byte>(fragment.TotalBytes);
+            }
+
             open = new FragmentRun(entry.Index, entry.Term) { Rows = rows };
             _runs.Add(open);
         }
@@ -120,7 +124,10 @@ internal sealed class FragmentAssembler
     {
         foreach (var run in _runs)
         {
-            run.Rows = run.LastIndex <= index ? default : run.Rows;
+            if (run.LastIndex <= index)
+            {
+                run.Rows = default;
+            }
         }
     }
 

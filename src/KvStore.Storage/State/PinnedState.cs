@@ -161,7 +161,10 @@ public sealed class PinnedState : IDisposable
         var writes = new List<Row>();
         foreach (var entry in _unapplied.TakeWhile(entry => entry.Index <= index))
         {
-            tree = id.CollectWrites(entry, writes) ? RowTree.CreateEmpty(index) : tree;
+            if (id.CollectWrites(entry, writes))
+            {
+                tree = RowTree.CreateEmpty(index);
+            }
         }
 
         return tree.Write(writes, index);

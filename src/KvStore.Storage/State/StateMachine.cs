@@ -224,8 +224,16 @@ public sealed class StateMachine
 
         Writer.Add(entry);
         Idempotency.Add(entry);
-        _lastBulkIndex = IsBulkWrite(entry) ? entry.Index : _lastBulkIndex;
-        LastEventIndex = entry.Events.IsEmpty ? LastEventIndex : entry.Index;
+        if (IsBulkWrite(entry))
+        {
+            _lastBulkIndex = entry.Index;
+        }
+
+        if (!entry.Events.IsEmpty)
+        {
+            LastEventIndex = entry.Index;
+        }
+
         EvictedKeyCount += entry.EvictedKeyCount;
     }
 
@@ -455,7 +463,10 @@ public sealed class StateMachine
         foreach (var database in databases)
         {
             var counts = tail.Counts[(catalog ?? tail.Catalog).GetNamespace(database)];
-            totals = counts.Keys == 0 ? totals : totals.Add(counts);
+            if (counts.Keys != 0)
+            {
+                totals = totals.Add(counts);
+            }
         }
 
         return totals;

@@ -30,7 +30,11 @@ internal sealed class UnindexedEntries(long appliedIndex)
                 return false;
             }
 
-            LastEventIndex = entry.HasEvents ? entry.Index : LastEventIndex;
+            if (entry.HasEvents)
+            {
+                LastEventIndex = entry.Index;
+            }
+
             evictedKeyCount += entry.EvictedKeyCount;
         }
 

@@ -71,7 +71,11 @@ public sealed class LazyFreeing(Transaction txn)
         }
 
         var offset = (_count - MaxEagerCount - 1) % IdsPerRow * ElementRow.IdBytes;
-        _ids = offset == 0 ? new byte[IdsPerRow * ElementRow.IdBytes] : _ids;
+        if (offset == 0)
+        {
+            _ids = new byte[IdsPerRow * ElementRow.IdBytes];
+        }
+
         id.CopyTo(_ids.AsSpan(offset));
         txn.OpenUnreferencedRows(ElementRow.FreeListId)
             .Put(_ids.AsMemory(0, ElementRow.IdBytes), _ids.AsMemory(0, offset + ElementRow.IdBytes));

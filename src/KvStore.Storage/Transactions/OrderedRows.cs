@@ -137,7 +137,10 @@ public sealed class OrderedRows
         {
             var walk = Walk(range, isReverse, skip);
             range = walk.Rest;
-            limit = walk.HasRest ? limit : 0;
+            if (!walk.HasRest)
+            {
+                limit = 0;
+            }
         }
 
         _loadBytes = FirstLoadBytes; // This may be one of many short scans in different places.
@@ -210,7 +213,11 @@ public sealed class OrderedRows
 
     private void Write(Row row)
     {
-        row = _txn.CopiesSlices ? row with { Key = _txn.Keep(row.Key), Value = _txn.Keep(row.Value) } : row;
+        if (_txn.CopiesSlices)
+        {
+            row = row with { Key = _txn.Keep(row.Key), Value = _txn.Keep(row.Value) };
+        }
+
         if (Id.IsCollection)
         {
             var bytes = GetStoredBytes(row);
@@ -373,7 +380,11 @@ public sealed class OrderedRows
     {
         // Without the cache, only the counts of evicted leaves keep the next rank from loading all rows again.
         var tree = _isPinned ? _txn.Pinned!.Evict(_tree) : _treeBeforeLoads;
-        tree = tree.Bytes - _treeBeforeLoads.Bytes <= MaxUnevictedBytes ? tree : _treeBeforeLoads;
+        if (tree.Bytes - _treeBeforeLoads.Bytes > MaxUnevictedBytes)
+        {
+            tree = _treeBeforeLoads;
+        }
+
         _unevictedBytes = tree.Bytes - _treeBeforeLoads.Bytes;
         return tree;
     }

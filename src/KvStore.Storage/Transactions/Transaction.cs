@@ -231,7 +231,11 @@ public sealed class Transaction(KeySource source)
     public void Clear()
     {
         _spareWriteSets ??= new();
-        _storedKeyBuffer = _storedKeyBuffer.Length <= MaxReusedKeyBytes ? _storedKeyBuffer : [];
+        if (_storedKeyBuffer.Length > MaxReusedKeyBytes)
+        {
+            _storedKeyBuffer = [];
+        }
+
         _reads.TrimExcess();
         Caller = null;
         _budget = new();
@@ -676,7 +680,11 @@ public sealed class Transaction(KeySource source)
 
     private void AddWrite(StateRow row)
     {
-        row = CopiesSlices ? row with { Key = Keep(row.Key), Value = Keep(row.Value) } : row;
+        if (CopiesSlices)
+        {
+            row = row with { Key = Keep(row.Key), Value = Keep(row.Value) };
+        }
+
         _growth.CountWrite();
         if (!_budget.TryChargeWrite(row.Key.Length + row.Value.Length, isKey: true))
         {

@@ -42,7 +42,11 @@ public struct TransactionClock(long startUs)
     public long ReadUs()
     {
         var timestamp = Stopwatch.GetTimestamp();
-        _firstReadTimestamp = LastReadUs == 0 ? timestamp : _firstReadTimestamp;
+        if (LastReadUs == 0)
+        {
+            _firstReadTimestamp = timestamp;
+        }
+
         IsInResult = true;
         LastReadUs = StartUs + (long)Stopwatch.GetElapsedTime(_firstReadTimestamp, timestamp).TotalMicroseconds;
         return LastReadUs;

@@ -86,7 +86,11 @@ internal static class WriteSorter
             for (int first = 0, ties; first < group.Length; first += ties)
             {
                 ties = groupDigits[first..].IndexOfAnyExcept(groupDigits[first]);
-                ties = ties < 0 ? group.Length - first : ties;
+                if (ties < 0)
+                {
+                    ties = group.Length - first;
+                }
+
                 var hasMoreBytes = (byte)groupDigits[first] > DigitBytes;
                 if (ties > 1 && hasMoreBytes)
                 {

@@ -248,7 +248,11 @@ public sealed class HyperLogLog
         var found = (offset, first);
         while (offset < body.Length && first < RegisterCount)
         {
-            found = first <= register ? (offset, first) : found;
+            if (first <= register)
+            {
+                found = (offset, first);
+            }
+
             var run = ReadRun(body, offset);
             offset += run.OpcodeBytes;
             first += run.Length;
@@ -331,7 +335,11 @@ public sealed class HyperLogLog
             var remaining = _registers.AsSpan(register);
             var runEnd = remaining.IndexOfAnyExcept(rank);
             var runLength = runEnd >= 0 ? runEnd : remaining.Length;
-            runLength = rank > 0 ? Math.Min(runLength, 4) : runLength;
+            if (rank > 0)
+            {
+                runLength = Math.Min(runLength, 4);
+            }
+
             output.AddRange(opcode[..WriteRun(opcode, runLength, rank)]);
             register += runLength;
         }

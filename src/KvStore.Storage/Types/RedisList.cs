@@ -277,7 +277,11 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
             Collection.PutRow(EncodePosition(position), element);
         }
 
-        Metadata.TailPosition = step is null ? position : Metadata.TailPosition;
+        if (step is null)
+        {
+            Metadata.TailPosition = position;
+        }
+
         Metadata.Count++;
         Metadata.CountElements(1, value.Length);
         Metadata.IsSparse = true;

@@ -47,7 +47,11 @@ public static class Score
         if (magnitude is [(byte)'0', (byte)'x' or (byte)'X', ..])
         {
             var isValid = TryParseHexadecimal(magnitude[2..], out score);
-            score = text[0] == '-' ? -score : score;
+            if (text[0] == '-')
+            {
+                score = -score;
+            }
+
             return isValid && double.IsFinite(score);
         }
 

@@ -64,7 +64,11 @@ internal static class ShardRouting
         for (var i = firstOption; i < command.Length - 1; i++)
         {
             var option = GetName(command.AsSpan(i));
-            position = option is "STORE" or "STOREDIST" ? i + 1 : position;
+            if (option is "STORE" or "STOREDIST")
+            {
+                position = i + 1;
+            }
+
             i += option is "STORE" or "STOREDIST" or "BY" or "GET" ? 1 : 0;
         }
 

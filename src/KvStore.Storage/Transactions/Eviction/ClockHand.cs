@@ -38,7 +38,11 @@ internal sealed class ClockHand(int ns)
         else
         {
             var range = StoredKey.GetRange(ns);
-            range = _nextKey is null ? range : range with { Start = _nextKey };
+            if (_nextKey is not null)
+            {
+                range = range with { Start = _nextKey };
+            }
+
             _nextKey = pinned.ReadKeyHeaders(range, maxKeys, maxBytes, headers, unread);
         }
 

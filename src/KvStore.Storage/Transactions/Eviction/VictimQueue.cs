@@ -113,7 +113,11 @@ public sealed class VictimQueue(EvictionGroup group)
     public void Evict(Transaction txn, (long Bytes, long Keys) wanted, bool hasConflicted)
     {
         (EvictedBytes, EvictedCount, _headAfterEviction) = (0, 0, _head);
-        _stepsPerEntry = hasConflicted ? Math.Max(MinStepsPerEntry, _stepsPerEntry / 2) : _stepsPerEntry;
+        if (hasConflicted)
+        {
+            _stepsPerEntry = Math.Max(MinStepsPerEntry, _stepsPerEntry / 2);
+        }
+
         if (!txn.Source.GetEviction(txn.Catalog).Groups.Contains(group))
         {
             return;

@@ -40,7 +40,10 @@ public static class SlotOperations
         if (slots != previous)
         {
             txn.PutCatalog(txn.Catalog.WithSlots(slots));
-            txn.SlotChange = DescribeOwn(slots) == DescribeOwn(previous) ? txn.SlotChange : SlotChange.Owner;
+            if (DescribeOwn(slots) != DescribeOwn(previous))
+            {
+                txn.SlotChange = SlotChange.Owner;
+            }
         }
 
         static string DescribeOwn(SlotMap map) => map.IsReplaced ? "" : string.Join(' ', map.GetRanges(map.Self));

@@ -210,7 +210,11 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
         }
 
         RemoveEntry(id);
-        MaxDeletedId = id > MaxDeletedId ? id : MaxDeletedId;
+        if (id > MaxDeletedId)
+        {
+            MaxDeletedId = id;
+        }
+
         return true;
     }
 

@@ -1,11 +1,12 @@
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
-using k8s;
-using k8s.Models;
 using KvStore.Node.Configuration;
 using KvStore.Proxy;
 using KvStore.Tests.Deployment;
+using KvStore.Transport;
 using Microsoft.Extensions.Configuration;
+using k8s;
+using k8s.Models;
 
 namespace KvStore.SystemTests.Kubernetes;
 

@@ -2,6 +2,7 @@ using System.Net;
 using System.Text.RegularExpressions;
 using KvStore.Client;
 using KvStore.Tests.Telemetry;
+using KvStore.Transport;
 using KvStore.Web;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Configuration;

@@ -337,7 +337,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
             Content = json is null ? null : new StringContent(json, Encoding.UTF8, MediaTypeNames.Application.Json),
             Headers = { Authorization = Credentials },
         };
-        request.Headers.Add(AllowedHosts.CheckHeader, AllowedHosts.Passed);
+        request.Headers.Add(HostCheckHeader.Name, HostCheckHeader.Passed);
         if (SuppressesTracing)
         {
             SetTraceParent(request, ActivityTraceId.CreateRandom(), ActivityTraceFlags.None);

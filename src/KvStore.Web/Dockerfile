@@ -6,11 +6,15 @@ WORKDIR /source
 COPY global.json Directory.Build.props Directory.Build.targets Directory.Packages.props ./
 COPY KvStore.ServiceDefaults/KvStore.ServiceDefaults.csproj KvStore.ServiceDefaults/
 COPY src/KvStore.Client/KvStore.Client.csproj src/KvStore.Client/
+COPY src/KvStore.Resp/KvStore.Resp.csproj src/KvStore.Resp/
+COPY src/KvStore.Transport/KvStore.Transport.csproj src/KvStore.Transport/
 COPY src/KvStore.Web/KvStore.Web.csproj src/KvStore.Web/
 RUN dotnet restore src/KvStore.Web --use-current-runtime
 
 COPY KvStore.ServiceDefaults KvStore.ServiceDefaults
 COPY src/KvStore.Client src/KvStore.Client
+COPY src/KvStore.Resp src/KvStore.Resp
+COPY src/KvStore.Transport src/KvStore.Transport
 COPY src/KvStore.Web src/KvStore.Web
 RUN dotnet publish src/KvStore.Web --no-restore --configuration Release --use-current-runtime --self-contained false \
     -p:UseAppHost=false -p:RunAnalyzers=false --output /app

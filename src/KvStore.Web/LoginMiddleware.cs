@@ -1,6 +1,7 @@
 using System.Net;
 using System.Security.Cryptography;
 using KvStore.Client;
+using KvStore.Transport;
 using KvStore.Web.Components;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http.HttpResults;

@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using KvStore.Client;
+using KvStore.Transport;
 using KvStore.Web.Cluster;
 using KvStore.Web.Components;
 using Microsoft.AspNetCore.DataProtection;

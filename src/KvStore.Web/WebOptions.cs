@@ -1,6 +1,7 @@
 using System.Net.Http.Headers;
 using System.Security.Cryptography;
 using KvStore.Client;
+using KvStore.Transport;
 
 namespace KvStore.Web;
 

@@ -111,7 +111,7 @@ internal static class LeaderForwarding
     {
         var request = new HttpRequestMessage(new HttpMethod(original.Method), original.Path.ToUriComponent());
         request.Headers.Add(ForwardedHeader, nodeId);
-        request.Headers.Add(AllowedHosts.CheckHeader, AllowedHosts.Passed); // This node has admitted the request.
+        request.Headers.Add(HostCheckHeader.Name, HostCheckHeader.Passed); // This node has admitted the request.
         request.Headers.TryAddWithoutValidation(HeaderNames.Authorization, original.Headers.Authorization.ToArray());
         if (HttpMethods.IsPost(original.Method))
         {

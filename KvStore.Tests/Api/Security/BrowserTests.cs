@@ -1,5 +1,6 @@
 using System.Net;
 using KvStore.Client;
+using KvStore.Transport;
 
 namespace KvStore.Tests.Api;
 

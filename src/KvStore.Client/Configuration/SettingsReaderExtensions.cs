@@ -41,20 +41,6 @@ public static class SettingsReaderExtensions
         return [];
     }
 
-    /// <summary>Reads <c>ZONE</c>, the name of the place that a node or a proxy can fail with.</summary>
-    /// <returns>Null if the setting is unset or invalid.</returns>
-    public static string? GetZone(this SettingsReader settings)
-    {
-        var zone = settings.GetString("ZONE");
-        if (zone is null || NodeAddress.IsValidId(zone))
-        {
-            return zone;
-        }
-
-        settings.AddError("ZONE", $"a name of {NodeAddress.IdSyntax}, such as eu-west-1a");
-        return null;
-    }
-
     /// <summary>
     /// Reads <c>CLUSTER_SECRET</c> or, if that is unset, the file named by <c>CLUSTER_SECRET_FILE</c>, which is created
     /// if it does not exist.

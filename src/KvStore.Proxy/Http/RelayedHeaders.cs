@@ -35,7 +35,7 @@ internal static class RelayedHeaders
         HeaderNames.ContentLength,
         HeaderNames.Expect,
         ForwardedFor,
-        AllowedHosts.CheckHeader);
+        HostCheckHeader.Name);
 
     public static void CopyRequest(HttpContext context, HttpRequestMessage message)
     {
@@ -51,7 +51,7 @@ internal static class RelayedHeaders
 
         message.Headers.TryAddWithoutValidation(ForwardedFor, context.Connection.RemoteIpAddress?.ToString());
         var hosts = context.RequestServices.GetRequiredService<ProxyOptions>().AllowedHosts;
-        message.Headers.TryAddWithoutValidation(AllowedHosts.CheckHeader, HostCheck.CreateHeader(context, hosts));
+        message.Headers.TryAddWithoutValidation(HostCheckHeader.Name, HostCheck.CreateHeader(context, hosts));
 
         // HttpClient would expect the client's Host in the node's certificate.
         if (message.RequestUri!.Scheme == Uri.UriSchemeHttps)

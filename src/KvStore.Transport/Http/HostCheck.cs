@@ -15,14 +15,14 @@ public static class HostCheck
         "Without a password, requests for an unknown host name or from another origin are refused. Add the name to "
         + "ALLOWED_HOSTS on the node or proxy that you connect to, use its IP address, or set a password.");
 
-    /// <summary>Returns the value of <see cref="AllowedHosts.CheckHeader"/> with which to relay a request.</summary>
+    /// <summary>Returns the value of <see cref="HostCheckHeader.Name"/> with which to relay a request.</summary>
     public static string CreateHeader(HttpContext context, AllowedHosts hosts) =>
-        IsPassed(context, hosts) ? AllowedHosts.Passed : "failed";
+        IsPassed(context, hosts) ? HostCheckHeader.Passed : "failed";
 
     /// <summary>Returns whether a request has passed its sender's check or, without one, this server's.</summary>
     public static bool IsPassed(HttpContext context, AllowedHosts hosts) =>
-        context.Request.Headers.TryGetValue(AllowedHosts.CheckHeader, out var result)
-            ? result == AllowedHosts.Passed
+        context.Request.Headers.TryGetValue(HostCheckHeader.Name, out var result)
+            ? result == HostCheckHeader.Passed
             : Check(context, hosts);
 
     // With TLS, the browser has compared the name with the certificate. The request's scheme does not prove TLS,

@@ -2,7 +2,7 @@ using System.Diagnostics.Metrics;
 using System.Net;
 using System.Net.Sockets;
 
-namespace KvStore.Client;
+namespace KvStore.Transport;
 
 /// <summary>Decides how long a login waits, from the recent failures of its address. Thread-safe.</summary>
 /// <remarks>

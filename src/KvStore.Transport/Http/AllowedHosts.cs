@@ -1,6 +1,7 @@
 using System.Net;
+using KvStore.Client;
 
-namespace KvStore.Client;
+namespace KvStore.Transport;
 
 /// <summary>
 /// The host names and origins from which a server accepts a browser's requests. A web page can point a name of its own
@@ -10,15 +11,6 @@ namespace KvStore.Client;
 /// <param name="ownHosts">Further names that are allowed as hosts, but not as origins.</param>
 public sealed class AllowedHosts(string[] listed, IEnumerable<string> ownHosts)
 {
-    /// <summary>
-    /// The header in which a proxy reports its own check of a request, and with which the project's programs skip the
-    /// check. Browsers do not let a page set a header with this prefix.
-    /// </summary>
-    public const string CheckHeader = "Sec-KvStore-Host-Check";
-
-    /// <summary>The value of <see cref="CheckHeader"/> for a request that no foreign web page has sent.</summary>
-    public const string Passed = "passed";
-
     private const string Setting = "ALLOWED_HOSTS";
 
     private static readonly string[] PrivateDomains = ["*.localhost", "*.local", "*.internal", "*.svc"];

@@ -19,8 +19,8 @@ internal sealed record CopyReport(
     public static CopyReport Combine(IReadOnlyList<CopyReport> reports) => new(
         reports.Sum(report => report.KeysCopied),
         reports.Sum(report => report.KeysVerified),
-        [.. reports.SelectMany(report => report.Missing).DistinctBy(item => item.ToString())],
-        [.. reports.SelectMany(report => report.Skipped).DistinctBy(item => item.ToString())],
+        [.. reports.SelectMany(report => report.Missing).DistinctBy(Identify)],
+        [.. reports.SelectMany(report => report.Skipped).DistinctBy(Identify)],
         [.. reports.SelectMany(report => report.ExtraKeys)]);
 
     public static void WriteText(TextWriter output, CopyReport report)
@@ -34,4 +34,8 @@ internal sealed record CopyReport(
             output.WriteLine($"The target has all of the source's {data}. Keys verified: {report.KeysVerified:N0}.");
         }
     }
+
+    // Each master's importer reports what concerns the whole target.
+    private static (int?, string?, string?, string) Identify(ReportItem item) =>
+        (item.Database, item.Key, item.KeyBase64, item.Reason);
 }

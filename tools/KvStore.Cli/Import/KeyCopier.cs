@@ -161,12 +161,13 @@ internal sealed class KeyCopier(
     /// <param name="extraKeys">The result of <see cref="FindExtraKeys"/>.</param>
     public CopyReport CreateReport(IEnumerable<RdbKey> extraKeys)
     {
-        // Repairing one key could have evicted another, which was already verified.
         if (target.LossMarks?.Exists(mark => mark.StartsWith("evicted_keys", StringComparison.Ordinal)) == false)
         {
             ReportSkipped(new ReportItem(Database: null, "the check for evictions, which INFO does not count"));
         }
-        else if (target.LossMarks?.SequenceEqual(ReadLossMarks()) == false)
+
+        // Repairing one key could have evicted another, which was already verified.
+        if (target.LossMarks?.SequenceEqual(ReadLossMarks()) == false)
         {
             ReportMissing(
                 "any key that it lost during the verification, in which it evicted keys, restarted or failed over; "

@@ -117,7 +117,7 @@ internal static class NodeApplication
         services.AddSingleton<RedisServer>();
         services.AddSingleton<RedisListener>();
         services.AddHostedService(provider => provider.GetRequiredService<RedisListener>());
-        services.AddSingleton(CreateScrubber);
+        services.AddSingleton<FileScrubber>();
         services.AddHostedService(provider => provider.GetRequiredService<FileScrubber>());
         services.AddSingleton<StateStreamer>();
         services.AddSingleton<WriteEndpoints>();
@@ -132,12 +132,6 @@ internal static class NodeApplication
 
         // Leaves enough time for the writes in flight to complete before the process exits.
         services.Configure<HostOptions>(host => host.ShutdownTimeout = options.WriteTimeout + TimeSpan.FromSeconds(5));
-    }
-
-    private static FileScrubber CreateScrubber(IServiceProvider provider)
-    {
-        var status = provider.GetRequiredService<NodeStatus>();
-        return ActivatorUtilities.CreateInstance<FileScrubber>(provider, () => status.Current.CommitIndex);
     }
 
     // Peers present a client certificate, and ordinary clients do not. The TLS handshake accepts both.

@@ -67,6 +67,7 @@ internal static class ReplicaServices
         services.AddSingleton<ReplicationLoop>();
         services.AddSingleton<ClientPause>();
         services.AddSingleton<LoopMaintenance>();
+        AddPart(replica => replica.Pacer);
         services.AddSingleton<NodeStatus>();
         services.AddSingleton<ClusterAdmin>();
 

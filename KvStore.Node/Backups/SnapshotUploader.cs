@@ -1,5 +1,5 @@
 using KvStore.Backup;
-using KvStore.Node.Integrity;
+using KvStore.Node.Runtime;
 
 namespace KvStore.Node.Backups;
 
@@ -8,14 +8,8 @@ internal sealed class SnapshotUploader(BackupContext context)
 {
     private const int MaxAttemptsPerObject = 4;
 
-    // The share of one processor's time that the work may take, depending on whether clients are writing much.
-    private const double BusyDutyCycle = 0.03;
-    private const double QuietDutyCycle = 0.3;
-
     // What one core needs to download and hash a byte, which cannot be timed apart from the wait for the network.
     private const double TransferSecondsPerByte = 1.0 / (500 << 20);
-
-    private readonly WriteLoad _load = new();
 
     /// <summary>Writes a snapshot that includes all entries that are committed now.</summary>
     /// <param name="abandoned">After a failure, receives the names of the parts that were written.</param>
@@ -52,7 +46,7 @@ internal sealed class SnapshotUploader(BackupContext context)
                     break;
                 }
 
-                await ThrottleAsync(workTime, 2 * parts[^1].SizeBytes, cancellationToken);
+                await RestAsync(workTime, 2 * parts[^1].SizeBytes, cancellationToken);
             }
         }
         catch
@@ -74,7 +68,7 @@ internal sealed class SnapshotUploader(BackupContext context)
         foreach (var part in await snapshot.ReadPartNamesAsync(target, cancellationToken))
         {
             var stored = await target.GetIntactAsync(part, cancellationToken);
-            await ThrottleAsync(TimeSpan.Zero, stored.Length, cancellationToken);
+            await RestAsync(TimeSpan.Zero, stored.Length, cancellationToken);
         }
     }
 
@@ -95,12 +89,9 @@ internal sealed class SnapshotUploader(BackupContext context)
         }
     }
 
-    private Task ThrottleAsync(TimeSpan workTime, long transferredBytes, CancellationToken cancellationToken)
+    private Task RestAsync(TimeSpan workTime, long transferredBytes, CancellationToken cancellationToken)
     {
-        var bulkLoad = context.Replica.Store.State.BulkLoad;
-        var isBusy = _load.IsBusy(context.Time.GetElapsedTime(0), context.Status.CommitIndex, bulkLoad);
-        var dutyCycle = isBusy ? BusyDutyCycle : QuietDutyCycle;
         var cost = workTime + TimeSpan.FromSeconds(transferredBytes * TransferSecondsPerByte);
-        return context.DelayAsync(cost * ((1 / dutyCycle) - 1), cancellationToken);
+        return context.DelayAsync(context.Replica.Pacer.TakeRest(BackgroundWork.Backup, cost), cancellationToken);
     }
 }

@@ -23,7 +23,7 @@ namespace KvStore.Node.Execution;
 /// <param name="logTail">The view that handlers read. It includes entries that are not committed yet.</param>
 /// <param name="queue">Receives each command once it has been executed or deferred.</param>
 internal sealed class CommandExecutor(
-    KeySource logTail, CommandQueue queue, CommandRunner runner, ClusterTime clock, ILogger log)
+    KeySource logTail, CommandQueue queue, CommandRunner runner, BackgroundPacer pacer, ClusterTime clock, ILogger log)
 {
     private readonly TransactionPool _transactions = new(logTail);
     private int _offloadedCount;
@@ -51,6 +51,15 @@ internal sealed class CommandExecutor(
     public Task SubmitAsync(PendingCommand command)
     {
         queue.OnSubmitted();
+        if (command is { HasClient: true, IsReadOnly: true })
+        {
+            pacer.OnRead();
+        }
+        else if (command.HasClient)
+        {
+            pacer.OnWrites(count: 1, command.RequestBytes);
+        }
+
         // A node that does not index its entries is a follower, whose loop refuses the command without running it.
         command.OnSubmitted(isContended: queue.ContendedKeys.Add(command) || !logTail.IsIndexing);
         if (command.Mode == ExecutionMode.Inline)
@@ -139,6 +148,7 @@ internal sealed class CommandExecutor(
         // A run on the thread pool has nothing to wait for, so it starts within Reserve.
         var isOnThreadPool = command.Mode == ExecutionMode.ThreadPool;
         var running = Task.CompletedTask;
+        command.Wait = (WaitReason.Worker, command.ArrivedAt);
         Reserve(command, () => running = StartAsync(command, OnFinished));
         return isOnThreadPool ? running : Task.CompletedTask;
 

@@ -77,6 +77,11 @@ internal sealed class CommandQueue(
             command.DiscardExecution();
         }
 
+        if (command.Wait.Reason != WaitReason.None)
+        {
+            command.ReleasedAt = time.GetTimestamp();
+        }
+
         command.OnQueued();
         Interlocked.Add(ref _queuedBytes, GetQueuedBytes(command));
         (isSettingsChange ? _settingsChanges : _queue).Enqueue(command);

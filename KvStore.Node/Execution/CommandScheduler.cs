@@ -275,7 +275,11 @@ internal sealed class CommandScheduler(
     }
 
     /// <summary>Makes <see cref="Dequeue"/> return a suspended command again.</summary>
-    public void Resume(PendingCommand command) => _resumed.Enqueue(command);
+    public void Resume(PendingCommand command)
+    {
+        waits.OnReleased(command);
+        _resumed.Enqueue(command);
+    }
 
     /// <summary>Makes all commands wait for a large write.</summary>
     /// <param name="backdated">The write, if no other has been logged since it was validated.</param>
@@ -307,8 +311,14 @@ internal sealed class CommandScheduler(
             pipeline.Current = null;
             if (pipeline.Waiting.TryDequeue(out var next))
             {
+                // If a write has waited for space in vain, so have those behind it.
+                if (command.State != CommandState.Logged)
+                {
+                    next.LacksSpaceSince = command.LacksSpaceSince;
+                }
+
                 pipeline.Current = next;
-                _resumed.Enqueue(next);
+                Resume(next);
             }
         }
     }
@@ -359,7 +369,7 @@ internal sealed class CommandScheduler(
                 return command;
             }
 
-            _resumed.Enqueue(command);
+            Resume(command);
         }
 
         return null;

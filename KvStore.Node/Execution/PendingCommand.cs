@@ -1,4 +1,5 @@
 using KvStore.Node.ExactlyOnce;
+using KvStore.Node.Runtime;
 using KvStore.Storage;
 using static KvStore.Node.Execution.CommandState;
 
@@ -130,8 +131,11 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// <summary>Set by <see cref="ContendedKeys"/>: the stripe in which it counts the command, if it does.</summary>
     public int? Stripe { get; set; }
 
-    /// <summary>Set by <see cref="WriteWaits"/>: what the command waits for, and the timestamp since when.</summary>
+    /// <summary>For <see cref="WriteWaits"/>: what the command waits for, and the timestamp since when.</summary>
     public (WaitReason Reason, long StartedAt) Wait { get; set; }
+
+    /// <summary>The timestamp at which that <see cref="Wait"/> has ended with a return to a queue; else 0.</summary>
+    public long ReleasedAt { get; set; }
 
     /// <summary>Set by admission: when the write first lacked space, in monotonic time; null if it has not.</summary>
     public TimeSpan? LacksSpaceSince { get; set; }

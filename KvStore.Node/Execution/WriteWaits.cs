@@ -1,3 +1,5 @@
+using KvStore.Node.Runtime;
+
 namespace KvStore.Node.Execution;
 
 /// <summary>
@@ -36,25 +38,34 @@ internal sealed class WriteWaits(TimeProvider time)
         _queueWait = (reason, now);
     }
 
+    /// <summary>Records that a command's wait is over, and it is queued again.</summary>
+    public void OnReleased(PendingCommand command) => command.ReleasedAt = time.GetTimestamp();
+
     /// <summary>Records what a dequeued command waits for from now on, which ends any other wait of it.</summary>
     public void Set(PendingCommand command, WaitReason reason)
     {
         var (previous, startedAt) = command.Wait;
-        if (previous == WaitReason.None)
-        {
-            SetQueueWait(WaitReason.None); // The command has just left the queue.
-            for (var i = _queueWaits.Count - 1; i >= 0 && _queueWaits[i].EndedAt > command.ArrivedAt; i--)
-            {
-                var wait = _queueWaits[i];
-                Report(command, wait.Reason, Math.Max(wait.StartedAt, command.ArrivedAt), wait.EndedAt);
-            }
-        }
-
+        var queuedAt = previous == WaitReason.None ? command.ArrivedAt : command.ReleasedAt;
+        command.ReleasedAt = 0;
         if (reason != previous)
         {
             var now = time.GetTimestamp();
-            Report(command, previous, startedAt, now);
+            Report(command, previous, startedAt, queuedAt == 0 ? now : queuedAt);
             command.Wait = (reason, now);
+        }
+        else if (reason != WaitReason.None)
+        {
+            return; // It was released in vain, and the same wait goes on.
+        }
+
+        if (queuedAt != 0)
+        {
+            SetQueueWait(WaitReason.None); // The queue has moved.
+            for (var i = _queueWaits.Count - 1; i >= 0 && _queueWaits[i].EndedAt > queuedAt; i--)
+            {
+                var wait = _queueWaits[i];
+                Report(command, wait.Reason, Math.Max(wait.StartedAt, queuedAt), wait.EndedAt);
+            }
         }
     }
 

@@ -11,8 +11,8 @@ namespace KvStore.Node.Integrity;
 internal sealed partial class ComparisonCoordinator(
     ReplicaOptions options,
     RaftStatus raft,
-    StateMachine state,
     ClusterTime clock,
+    BackgroundPacer pacer,
     ComparisonProgressStore progress,
     ScrubSender sender,
     ILogger log)
@@ -25,7 +25,6 @@ internal sealed partial class ComparisonCoordinator(
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan MaxDisputedInterval = TimeSpan.FromHours(1);
 
-    private readonly WriteLoad _load = new();
     private Round? _round;
     private long _roundCount;
     private TimeSpan _nextRoundAt;
@@ -121,8 +120,7 @@ internal sealed partial class ComparisonCoordinator(
         Progress[] participants = [.. raft.Followers.Where(follower => raft.IsActive(follower.Peer))];
         _round = new Round(request, Known.StartedPassMs, clock.Elapsed, participants);
         var pause = TimeSpan.FromSeconds((double)rangeBytes / options.ScrubBytesPerSecond);
-        var isBusy = _load.IsBusy(clock.Elapsed, raft.CommitIndex, state.BulkLoad);
-        _nextRoundAt = clock.Elapsed + (isBusy ? pause * WriteLoad.ScrubSlowdown : pause);
+        _nextRoundAt = clock.Elapsed + pause + pacer.TakeRest(BackgroundWork.Scrub, pause);
         sender.Broadcast(request);
     }
 

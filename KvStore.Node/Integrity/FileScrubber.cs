@@ -10,12 +10,11 @@ namespace KvStore.Node.Integrity;
 /// Verifies the checksums of this node's files in the background, at a limited rate, so that damage is found in data
 /// that no client reads. It needs neither a leader nor peers. A pass that a restart interrupts continues afterwards.
 /// </summary>
-/// <param name="getCommitIndex">Tells how busy the cluster is.</param>
 internal sealed partial class FileScrubber(
     NodeOptions options,
     NodeStore store,
     StateComparison comparison,
-    Func<long> getCommitIndex,
+    BackgroundPacer pacer,
     StoreHealth health,
     ClusterTime clock,
     Alarms alarms,
@@ -118,7 +117,6 @@ internal sealed partial class FileScrubber(
         var buffer = FileVerifier.CreateBuffer();
         var bytes = 0L;
         var owedPause = TimeSpan.Zero;
-        var load = new WriteLoad();
         foreach (var file in files.OrderBy(file => file.Number))
         {
             var verifier = new FileVerifier(file);
@@ -128,8 +126,8 @@ internal sealed partial class FileScrubber(
                 owedPause += TimeSpan.FromSeconds((double)chunkBytes / options.ScrubBytesPerSecond);
                 if (owedPause >= MinPause)
                 {
-                    var isBusy = load.IsBusy(time.GetElapsedTime(0), getCommitIndex(), store.State.BulkLoad);
-                    await Task.Delay(isBusy ? owedPause * WriteLoad.ScrubSlowdown : owedPause, time, cancellationToken);
+                    var rest = pacer.TakeRest(BackgroundWork.Scrub, owedPause);
+                    await Task.Delay(owedPause + rest, time, cancellationToken);
                     owedPause = TimeSpan.Zero;
                 }
             }

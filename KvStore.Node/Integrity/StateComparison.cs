@@ -18,6 +18,7 @@ internal sealed class StateComparison(
     NodeStore store,
     RaftStatus raft,
     ClusterTime clock,
+    BackgroundPacer pacer,
     IPeerNetwork network,
     Action<Action, Action> runOnWorker,
     StoreHealth health,
@@ -104,7 +105,7 @@ internal sealed class StateComparison(
         }
 
         _coordinator = raft.Role == Role.Leader
-            ? _coordinator ?? new ComparisonCoordinator(options, raft, store.State, clock, _progress, Sender, log)
+            ? _coordinator ?? new ComparisonCoordinator(options, raft, clock, pacer, _progress, Sender, log)
             : null;
     }
 

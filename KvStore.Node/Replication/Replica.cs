@@ -63,7 +63,8 @@ internal sealed class Replica
         Statistics = new WriteStatistics(time);
         Commands = new CommandQueue(options.Limits, store.State.LogTail, Clock, time, threads);
         var runner = new CommandRunner(Clock, threads, options.MaxCommandTime);
-        Executor = new CommandExecutor(store.State.LogTail, Commands, runner, Clock, log);
+        Pacer = new BackgroundPacer(time);
+        Executor = new CommandExecutor(store.State.LogTail, Commands, runner, Pacer, Clock, log);
         Expiration = new ExpirationSweeper(store, Executor, Clock);
         _writes = new PendingWrites(Raft, Commands, Statistics);
         _reads = new PendingReads(RaftNode, options.WriteTimeout);
@@ -85,7 +86,7 @@ internal sealed class Replica
         _proposer = new Proposer(
             options, Raft, Commands, _scheduler, Executor, appender, _reads, _admission, largeWrites, Clock);
         Comparison = new StateComparison(
-            options, store, Raft, Clock, network, _inbox.RunOnWorker, health, Alarms, log);
+            options, store, Raft, Clock, Pacer, network, _inbox.RunOnWorker, health, Alarms, log);
         Membership = new MembershipPublisher(options.NodeId, Raft, network);
         CatchUp = new CatchUpTracker(Raft);
         Sender = new MessageSender(options.Limits, store, Raft, Statistics, network, _inbox.RunOnWorker);
@@ -95,7 +96,7 @@ internal sealed class Replica
         ReadIndexServer = new ReadIndexServer(RaftNode, store.State, _reads, Reads, _scheduler, network, Clock);
         ReadIndexes = new ReadIndexClient(options, RaftNode, ReadIndexServer, network, threads, Clock, random);
         ReadExecutor = new ReadExecutor(
-            store.State, Reads, ReadIndexes, runner, _scheduler, Clock, action => Post(_ => action()));
+            store.State, Reads, ReadIndexes, runner, _scheduler, Pacer, Clock, action => Post(_ => action()));
         Views = new StoreViews(options.NodeId, store, Raft, Clock, health);
         LogWriter = new LogWriter(store, _writes, Statistics, Comparison.Hasher, Clock, time);
         _applier = new Applier(
@@ -196,6 +197,9 @@ internal sealed class Replica
 
     /// <summary>The counters and timelines of the writes that this node has proposed.</summary>
     public WriteStatistics Statistics { get; }
+
+    /// <summary>Slows background work down while clients need the node. Thread-safe.</summary>
+    public BackgroundPacer Pacer { get; }
 
     /// <summary>For how long writes wait before they are logged, and why.</summary>
     public WriteWaits Waits { get; }
@@ -330,7 +334,8 @@ internal sealed class Replica
         RaftNode.SetApplyBehind(_applier.IsBehind);
         Reads.StartConfirmation();
 
-        var mayDelayBatch = _scheduler.Exclusive is null && _admission.NextTimer is null;
+        var mayDelayBatch =
+            _scheduler.QueueWait == WaitReason.None && !_admission.HasApplyBacklog && _admission.NextTimer is null;
         var batchDelay = mayDelayBatch ? Commands.GetBatchDelay(Executor.OffloadedCount) : TimeSpan.Zero;
         var wasTransferring = Raft.IsTransferringLeadership;
         var queueWait = _admission.GetQueueWait(isCollecting: batchDelay > TimeSpan.Zero);
@@ -342,7 +347,11 @@ internal sealed class Replica
         }
 
         Waits.SetQueueWait(queueWait);
+        var lastIndex = Raft.LastIndex;
+        var appendedBytes = Raft.AppendedBytes;
         _inbox.DeliverMessages(this);
+        Pacer.OnWrites(Math.Max(0, Raft.LastIndex - lastIndex), Math.Max(0, Raft.AppendedBytes - appendedBytes));
+        Pacer.Sample();
         ReadIndexes.SendRequests();
         if (Raft.OverdueLeaderId is { } leaderId && _network.GetSilence(leaderId) is { } silence)
         {

@@ -10,8 +10,7 @@ namespace KvStore.Node.Sharding;
 /// Decides whether this shard serves a slot, and where its clients go otherwise. It exists only on the nodes of a
 /// shard. Thread-safe.
 /// </summary>
-internal sealed class ShardRouter(
-    ShardOptions options, NodeStore store, ReplicationLoop loop, MoveThrottle throttle, TimeProvider time)
+internal sealed class ShardRouter(ShardOptions options, NodeStore store, ReplicationLoop loop, TimeProvider time)
 {
     // It covers a failover. Holding requests for longer would let a shard that is down stall the clients of this one.
     private static readonly TimeSpan MaxHoldTime = TimeSpan.FromSeconds(15);
@@ -121,11 +120,6 @@ internal sealed class ShardRouter(
         var name = map!.GetOwner(slot);
         if (name == map.Self)
         {
-            if (map.Move is not null)
-            {
-                throttle.OnRequest();
-            }
-
             return null;
         }
 

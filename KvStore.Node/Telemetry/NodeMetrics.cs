@@ -1,6 +1,6 @@
 using System.Diagnostics.Metrics;
 using System.Text.Json;
-using KvStore.Node.Execution;
+using KvStore.Node.Runtime;
 
 namespace KvStore.Node.Telemetry;
 

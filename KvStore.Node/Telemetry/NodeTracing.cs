@@ -1,5 +1,5 @@
 using KvStore.Client;
-using KvStore.Node.Execution;
+using KvStore.Node.Runtime;
 
 namespace KvStore.Node.Telemetry;
 

@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
-using KvStore.Node.Execution;
 using KvStore.Node.Redis;
+using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
 
 namespace KvStore.Tests.Docs;

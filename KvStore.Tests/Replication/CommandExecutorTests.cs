@@ -28,7 +28,8 @@ public sealed class CommandExecutorTests : IDisposable
     {
         _queue = new CommandQueue(new RaftLimits(), _store.State.LogTail, _clock, TimeProvider.System, _threads);
         _runner = new CommandRunner(_clock, _threads, maxRunTime: TimeSpan.FromDays(1));
-        _executor = new CommandExecutor(_store.State.LogTail, _queue, _runner, _clock, NullLogger.Instance);
+        _executor = new CommandExecutor(
+            _store.State.LogTail, _queue, _runner, new(TimeProvider.System), _clock, NullLogger.Instance);
     }
 
     public void Dispose() => _store.Dispose();

@@ -1,4 +1,5 @@
 using KvStore.Node.Execution;
+using KvStore.Node.Runtime;
 
 namespace KvStore.Tests.Replication;
 
@@ -44,6 +45,21 @@ public sealed class WriteWaitsTests
         }
 
         Assert.Equal(["Worker 1", "Quota 2"], _ended);
+    }
+
+    [Fact]
+    public void A_released_write_waits_for_whatever_stops_the_queue()
+    {
+        var write = Arrive();
+        _waits.Set(write, WaitReason.BulkLoad);
+        _waits.SetQueueWait(WaitReason.ExclusiveCommand);
+        Wait(1);
+        _waits.OnReleased(write);
+        Wait(5);
+
+        _waits.Set(write, WaitReason.None);
+
+        Assert.Equal(["BulkLoad 1", "ExclusiveCommand 5"], _ended);
     }
 
     private PendingCommand Arrive() => new([], _time.GetTimestamp());

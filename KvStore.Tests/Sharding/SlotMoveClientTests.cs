@@ -104,7 +104,7 @@ public sealed class SlotMoveClientTests : SlotMoveTestBase
     }
 
     [Fact]
-    public async Task A_copy_is_throttled_only_while_there_are_clients()
+    public async Task A_copy_is_throttled_only_while_clients_keep_a_shard_busy()
     {
         await RunAsync(Source, $"RPUSH a {string.Join(' ', Enumerable.Repeat(new string('x', 1_000), 3_000))}");
         var adding = await AddUntilAsync(response => response is { SnapshotId: not 0, IsThrottled: false });
@@ -112,11 +112,11 @@ public sealed class SlotMoveClientTests : SlotMoveTestBase
         StopsAt = response =>
         {
             throttled.Add(response.IsThrottled);
-            ThrottleTime.Advance(TimeSpan.FromSeconds(1));
+            SetSourceLoad(writesPerSecond: 10);
             return false;
         };
 
-        await RunAsync(Source, "GET b");
+        SetSourceLoad(writesPerSecond: 200);
         await ResumeAsync(adding);
 
         Assert.Equal([true, false], throttled[..2]);

@@ -1,3 +1,4 @@
+using KvStore.Node.Runtime;
 using KvStore.Node.Sharding;
 using KvStore.Tests.Cli;
 using Microsoft.Extensions.DependencyInjection;
@@ -32,7 +33,9 @@ public abstract class SlotMoveTestBase : IAsyncLifetime
     private protected Action<ShardRequest> OnSending { get; set; } = _ => { };
 
     /// <summary>The clock by which the source tells whether it has clients.</summary>
-    private protected ManualTimestamps ThrottleTime { get; } = new();
+    private readonly ManualTimestamps _pacerTime = new();
+
+    private protected BackgroundPacer SourcePacer => field ??= new(_pacerTime);
 
     public async Task InitializeAsync()
     {
@@ -87,7 +90,17 @@ public abstract class SlotMoveTestBase : IAsyncLifetime
     }
 
     protected virtual void ConfigureSource(IServiceCollection services) =>
-        services.AddSingleton(new MoveThrottle(ThrottleTime));
+        ChangeContext(services, context => context with { Pacer = SourcePacer });
+
+    /// <summary>Makes the source's moves see a rate of writes, whatever its clients do.</summary>
+    protected void SetSourceLoad(int writesPerSecond)
+    {
+        _pacerTime.Advance(TimeSpan.FromMinutes(1));
+        SourcePacer.Sample();
+        SourcePacer.OnWrites(writesPerSecond, bytes: 0);
+        _pacerTime.Advance(TimeSpan.FromSeconds(1));
+        SourcePacer.Sample();
+    }
 
     protected virtual void ConfigureTarget(IServiceCollection services)
     {

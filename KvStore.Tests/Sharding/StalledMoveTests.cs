@@ -8,7 +8,7 @@ namespace KvStore.Tests.Sharding;
 public sealed class StalledMoveTests : SlotMoveTestBase
 {
     private readonly ManualTimestamps _time = new();
-    private readonly FailingTime _throttleTime = new();
+    private readonly FailingTime _pacerTime = new();
 
     [Fact]
     public async Task A_long_handover_shows_in_the_status_and_the_metrics_until_it_ends()
@@ -63,17 +63,20 @@ public sealed class StalledMoveTests : SlotMoveTestBase
     public async Task A_deletion_that_keeps_failing_shows_in_the_status()
     {
         var adding = await AddUntilAsync(response => response.IsHandedOver);
-        Source.Nodes.Leader.Services.GetRequiredService<MoveContext>().Throttle.OnRequest();
-        _throttleTime.IsFailing = true;
+        var pacer = Source.Nodes.Leader.Services.GetRequiredService<MoveContext>().Pacer;
+        pacer.OnWrites(count: 1_000_000, bytes: 0);
+        _pacerTime.Offset = TimeProvider.System.TimestampFrequency;
+        pacer.Sample();
+        _pacerTime.IsFailing = true;
         Resumed.SetResult();
         await WaitForStatusAsync(exitCode: 0, "The step has failed.");
 
         _time.Advance(TimeSpan.FromSeconds(20));
-        var count = _throttleTime.FailureCount;
-        await Eventually.IsTrueAsync("two attempts", () => Task.FromResult(_throttleTime.FailureCount >= count + 2));
+        var count = _pacerTime.FailureCount;
+        await Eventually.IsTrueAsync("two attempts", () => Task.FromResult(_pacerTime.FailureCount >= count + 2));
 
         await WaitForStatusAsync(exitCode: 3, "The step has failed.");
-        _throttleTime.IsFailing = false;
+        _pacerTime.IsFailing = false;
         (await adding).AssertSuccess();
     }
 
@@ -120,7 +123,7 @@ public sealed class StalledMoveTests : SlotMoveTestBase
     }
 
     protected override void ConfigureSource(IServiceCollection services) =>
-        ChangeContext(services, context => context with { Time = _time, Throttle = new(_throttleTime) });
+        ChangeContext(services, context => context with { Time = _time, Pacer = new(_pacerTime) });
 
     protected override void ConfigureTarget(IServiceCollection services)
     {
@@ -139,6 +142,8 @@ public sealed class StalledMoveTests : SlotMoveTestBase
     {
         public bool IsFailing { get; set; }
 
+        public long Offset { get; set; }
+
         public int FailureCount { get; private set; }
 
         public override long GetTimestamp()
@@ -149,7 +154,7 @@ public sealed class StalledMoveTests : SlotMoveTestBase
                 throw new MoveException("The step has failed.");
             }
 
-            return base.GetTimestamp();
+            return base.GetTimestamp() + Offset;
         }
     }
 }

@@ -19,12 +19,12 @@ public sealed class CompactionPolicyTests
     [InlineData(11, 100, true, 0, true)]
     [InlineData(0, 1_300, true, 10_000, true)]
     public void Blob_files_are_rewritten_for_their_garbage_or_their_number(
-        long garbageMb, int fileCount, bool isBusy, long availableMb, bool isDue)
+        long garbageMb, int fileCount, bool isInBurst, long availableMb, bool isDue)
     {
         var size = new FamilySize(SstBytes: 50 << 20, BlobBytes: 950 << 20, garbageMb << 20);
         var policy = new CompactionPolicy(minGarbageBytes: 4 << 20, minOverwrittenBytes: 64 << 20);
 
-        Assert.Equal(isDue, policy.ShouldRewriteBlobs(size, fileCount, isBusy, availableMb * Mb));
+        Assert.Equal(isDue, policy.ShouldRewriteBlobs(size, fileCount, isInBurst, availableMb * Mb));
     }
 
     [Theory]

@@ -41,12 +41,10 @@ public sealed class BackupFile : IBackupTarget
     private static ReadOnlySpan<byte> Magic => "part-"u8;
 
     /// <summary>Writes a snapshot file to a stream, which need not be seekable and stays open.</summary>
-    /// <param name="dutyCycle">
-    /// The fraction of time, in (0, 1], spent working. Pausing between parts keeps the backup from slowing clients.
-    /// </param>
+    /// <param name="getRest">Receives how long a part has taken, and returns how long to pause after it.</param>
     /// <exception cref="StorageException">The store cannot be read.</exception>
     public static async Task WriteAsync(
-        SnapshotReader reader, Stream file, double dutyCycle, CancellationToken cancellationToken)
+        SnapshotReader reader, Stream file, Func<TimeSpan, TimeSpan> getRest, CancellationToken cancellationToken)
     {
         await using var archive = new TarWriter(file, leaveOpen: true);
         var parts = new List<BackupObject>();
@@ -58,7 +56,10 @@ public sealed class BackupFile : IBackupTarget
             chunk = reader.ReadChunk();
             snapshot ??= BackupSnapshot.Create(ClusterId, Random.Shared, chunk.Index, chunk.TimeMs);
             parts.Add(await AddAsync(snapshot.GetPartStem(chunk.Number), chunk.ToByteArray()));
-            await Task.Delay(Stopwatch.GetElapsedTime(startedAt) * ((1 / dutyCycle) - 1), cancellationToken);
+
+            // Without a pause, the next part would be read on the thread that has completed the write.
+            await Task.Delay(getRest(Stopwatch.GetElapsedTime(startedAt)), cancellationToken)
+                .ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         }
         while (!chunk.IsLast);
 

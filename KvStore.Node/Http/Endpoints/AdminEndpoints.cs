@@ -4,6 +4,7 @@ using KvStore.Node.Backups;
 using KvStore.Node.Configuration;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
 using KvStore.Transport;
 
@@ -14,9 +15,6 @@ internal static class AdminEndpoints
 {
     private const string SnapshotMediaType = "application/octet-stream";
     private const int MaxIsolationSeconds = 600;
-
-    // The share of time that a snapshot download spends working, so that a backup does not starve other requests.
-    private const double SnapshotDutyCycle = 0.2;
 
     private static readonly TimeSpan TransferTimeout = TimeSpan.FromSeconds(15);
 
@@ -107,12 +105,14 @@ internal static class AdminEndpoints
         return JsonResponse.Create(new AdminInfo("cut off", options.NodeId));
     }
 
-    private static async Task SendSnapshotAsync(HttpContext context, ReplicationLoop loop)
+    private static async Task SendSnapshotAsync(HttpContext context, ReplicationLoop loop, BackgroundPacer pacer)
     {
         context.Response.ContentType = SnapshotMediaType;
         using var backup = await loop.QueryAsync(static replica => replica.Views.OpenBackup(BackupFile.PartBytes));
         await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
-        await BackupFile.WriteAsync(backup, context.Response.Body, SnapshotDutyCycle, context.RequestAborted);
+        await BackupFile.WriteAsync(backup, context.Response.Body, TakeRest, context.RequestAborted);
+
+        TimeSpan TakeRest(TimeSpan step) => pacer.TakeRest(BackgroundWork.Download, step);
     }
 
     // The snapshot continues if the client stops waiting.

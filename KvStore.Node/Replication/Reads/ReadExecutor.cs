@@ -57,8 +57,8 @@ namespace KvStore.Node.Replication;
 /// what it has read is committed and visible.
 /// </para>
 /// <para>
-/// <b>After a failover</b> the old leader may serve reads until its lease ends, so <see cref="Proposer"/> holds back a
-/// write that has found something alive which expires before then. The new leader continues the cluster time, but can
+/// <b>After a failover</b> the old leader may serve reads until its lease ends, so <see cref="WriteAdmission"/> holds
+/// a write that has found something alive which expires before then. The new leader continues the cluster time, but can
 /// be behind by the delay of a message, which extends TTLs by as much (Rule 15 in docs/replication.md). If it takes
 /// over in less than that delay, it can find a key alive that its predecessor has just reported as expired.
 /// </para>
@@ -70,6 +70,7 @@ internal sealed class ReadExecutor(
     ReadIndexClient indexes,
     CommandRunner runner,
     CommandScheduler scheduler,
+    BackgroundPacer pacer,
     ClusterTime clock,
     Action<Action> post)
 {
@@ -94,6 +95,7 @@ internal sealed class ReadExecutor(
             return ExecutionMode.ThreadPool; // Indexing takes long, and can wait for the disk.
         }
 
+        pacer.OnRead();
         ticket = BeginRead(index);
         txn.BeginAt(ticket.NowUs);
         var result = runner.Run(ref handler, txn, mode);
@@ -124,6 +126,8 @@ internal sealed class ReadExecutor(
         ExecutionMode mode = ExecutionMode.Inline,
         ReadIndex? index = null)
     {
+        pacer.OnRead();
+
         // Continuations never run on the loop, and never occupy a dedicated thread.
         var completion = new TaskCompletionSource<FinishedRead>(TaskCreationOptions.RunContinuationsAsynchronously);
         Start(handler, consistency, after, mode, completion.SetResult, completion.SetException, index);

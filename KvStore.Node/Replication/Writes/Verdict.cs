@@ -1,4 +1,5 @@
 using KvStore.Node.Execution;
+using KvStore.Node.Runtime;
 
 namespace KvStore.Node.Replication;
 

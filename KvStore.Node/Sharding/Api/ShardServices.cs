@@ -26,7 +26,6 @@ internal static class ShardServices
         }
 
         services.AddSingleton(options.Sharding);
-        services.AddSingleton<MoveThrottle>();
         services.AddSingleton<ShardRouter>();
         services.AddSingleton(_ => new HttpMessageInvoker(NodeClient.CreateHandler(options.Certificates)));
         services.AddSingleton(provider => new NodeClient(provider.GetRequiredService<HttpMessageInvoker>())
@@ -54,7 +53,6 @@ internal static class ShardServices
                 Random.Shared,
                 provider.GetRequiredService<ILogger<SlotMover>>())
             {
-                Throttle = provider.GetRequiredService<MoveThrottle>(),
                 Address = options.Sharding.Find(options.Sharding.Name)!.Entry,
                 ConfiguredShards = [.. options.Sharding.Shards.Select(shard => shard.Name)],
                 HasBackedUp = index => backups?.HasBackedUp(index) != false,

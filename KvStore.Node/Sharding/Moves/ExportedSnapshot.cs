@@ -53,7 +53,7 @@ internal sealed class ExportedSnapshot(MoveContext context)
     }
 
     /// <summary>Reads the next page, or repeats the last one. An empty page with the index follows the rows.</summary>
-    public ShardResponse ReadPage(long id, int page, bool targetHasClients)
+    public ShardResponse ReadPage(long id, int page, bool isTargetBusy)
     {
         lock (_lock)
         {
@@ -63,8 +63,9 @@ internal sealed class ExportedSnapshot(MoveContext context)
             }
 
             // After the handover, the clients of the slots are waiting for the copy.
-            var isThrottled = (targetHasClients || context.Throttle.HasClients) && !reading.IsHandedOver && !_isBehind;
-            reading.Snapshot.PageBytes = context.Limits.MaxMessageBytes / (isThrottled ? MoveThrottle.SizeDivisor : 1);
+            var isThrottled = (isTargetBusy || context.Pacer.IsBusy) && !reading.IsHandedOver && !_isBehind;
+            var divisor = isThrottled ? MoveContext.ThrottledSizeDivisor : 1;
+            reading.Snapshot.PageBytes = context.Limits.MaxMessageBytes / divisor;
             if (page > reading.Page)
             {
                 reading.Page = int.MinValue / 2; // After an exception, an enumerator would seem to have ended.

@@ -1,5 +1,6 @@
 using KvStore.Node.Execution;
 using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 
@@ -24,6 +25,9 @@ internal sealed record MoveContext(
 {
     /// <summary>The time between two attempts at a step, and between two offers.</summary>
     public static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(200);
+
+    /// <summary>How many times smaller a step is on a busy shard, whose writes wait behind it in the log.</summary>
+    public const int ThrottledSizeDivisor = 4;
 
     // More would conflict with the clients' writes too often.
     private const int MaxKeysPerBatch = 512;
@@ -51,7 +55,7 @@ internal sealed record MoveContext(
     /// <summary>Returns whether the shard's backups have a log index. Without backups, it returns true.</summary>
     public Func<long, bool> HasBackedUp { get; init; } = static _ => true;
 
-    public MoveThrottle Throttle { get; init; } = new(Time);
+    public BackgroundPacer Pacer { get; init; } = Replica.Pacer;
 
     public ReplicationLoop Loop { get; } = new(Replica);
 
@@ -272,6 +276,15 @@ internal sealed record MoveContext(
         }
     }
 
+    /// <summary>Rests after a throttled step that has begun at a timestamp. Either shard may be the busy one.</summary>
+    public Task RestAsync(long startedAt, CancellationToken cancellationToken)
+    {
+        // A step that takes longer has mostly waited, as for a distant follower.
+        const double MaxStepMs = 25;
+        var step = TimeSpan.FromMilliseconds(Math.Min(Time.GetElapsedTime(startedAt).TotalMilliseconds, MaxStepMs));
+        return Task.Delay(Pacer.TakeRest(BackgroundWork.Move, step, load: 1), Time, cancellationToken);
+    }
+
     /// <summary>Passes the committed keys of some slots, with their sizes, to a function in small batches.</summary>
     public async Task VisitKeysAsync(
         SlotMove move,
@@ -283,9 +296,10 @@ internal sealed record MoveContext(
         using var keys = snapshot.ListKeys().GetEnumerator();
         for (var hasMore = true; hasMore;)
         {
-            var (startedAt, isThrottled) = (Time.GetTimestamp(), Throttle.HasClients && !move.IsHandover);
+            var startedAt = Time.GetTimestamp();
+            var isThrottled = Pacer.IsBusy && !move.IsHandover;
             var batch = new List<ListedKey>();
-            var budget = SkippedKeysPerKey * MaxKeysPerBatch / (isThrottled ? MoveThrottle.SizeDivisor : 1);
+            var budget = SkippedKeysPerKey * MaxKeysPerBatch / (isThrottled ? ThrottledSizeDivisor : 1);
             while (budget > 0 && (hasMore = keys.MoveNext()))
             {
                 budget -= keys.Current is null ? 1 : SkippedKeysPerKey;
@@ -302,7 +316,7 @@ internal sealed record MoveContext(
 
             if (isThrottled)
             {
-                await Throttle.RestAsync(Time.GetElapsedTime(startedAt), cancellationToken);
+                await RestAsync(startedAt, cancellationToken);
             }
 
             await Task.Yield();

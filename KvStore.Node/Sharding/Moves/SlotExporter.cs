@@ -115,7 +115,7 @@ internal sealed class SlotExporter(MoveContext context)
     {
         if (request.Page > 0)
         {
-            var page = Snapshot.ReadPage(request.SnapshotId, request.Page, request.HasClients);
+            var page = Snapshot.ReadPage(request.SnapshotId, request.Page, request.IsBusy);
             if (page.Status == Outcome.Lost)
             {
                 await context.ReadMapAsync(); // This fails on a deposed leader, whose successor may have the snapshot.
@@ -139,7 +139,7 @@ internal sealed class SlotExporter(MoveContext context)
             }
 
             var id = await Snapshot.OpenAsync(move, pulled.Slots, GetDatabaseBytes().Sum());
-            return Snapshot.ReadPage(id, page: 0, request.HasClients);
+            return Snapshot.ReadPage(id, page: 0, request.IsBusy);
         }
 
         Snapshot.KeepLogAfter(pulled.SourceIndex);

@@ -255,7 +255,7 @@ internal sealed class SlotImporter(MoveContext context)
             response = (await pulling).Response;
             if (response.IsThrottled)
             {
-                await context.Throttle.RestAsync(context.Time.GetElapsedTime(startedAt), cancellationToken);
+                await context.RestAsync(startedAt, cancellationToken);
             }
         }
 
@@ -274,7 +274,7 @@ internal sealed class SlotImporter(MoveContext context)
     private Task<RoundTrip> PullAsync(SlotMap map, ShardRequest request, CancellationToken cancellationToken)
     {
         request.Type = Kind.Pull;
-        request.HasClients = context.Throttle.HasClients;
+        request.IsBusy = context.Pacer.IsBusy;
         return RetryAsync(map, _ => AskSourceAsync(map, request, cancellationToken), cancellationToken);
     }
 

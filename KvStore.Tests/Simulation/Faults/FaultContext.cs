@@ -35,7 +35,7 @@ internal sealed class FaultContext
     public void ScheduleRepair(Action repair)
     {
         var delay = PickDuration();
-        if (Duration <= delay)
+        if (Duration is null || Duration < delay)
         {
             Duration = delay;
         }

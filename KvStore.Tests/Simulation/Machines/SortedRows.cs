@@ -200,8 +200,7 @@ internal sealed class SortedRows
             {
                 page = middle + 1;
             }
-
-            if (!isLater)
+            else
             {
                 lastPage = middle;
             }

@@ -1,4 +1,5 @@
 using KvStore.Node.Execution;
+using KvStore.Node.Runtime;
 using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
@@ -198,25 +199,28 @@ public sealed class EvictionScenarioTests
         AssertAllSucceed(100);
         Leader.WorkerTime = TimeSpan.FromMinutes(2); // Eviction finds no victims in time.
         Write(first: 100, count: 150);
-        var write = new PendingCommand([], arrivedAt: 1)
+        var pipeline = new CommandPipeline();
+        var writes = Enumerable.Range(250, 10).Select(number => new PendingCommand([], arrivedAt: 1)
         {
-            Execute = CreatePut(number: 250, ValueBytes, database: 1).Execute,
+            Execute = CreatePut(number, ValueBytes, database: 1).Execute,
             Fingerprint = ++_lastId,
+            Pipeline = pipeline,
             ClientClosed = new CancellationToken(canceled: isClientGone),
-        };
+        }).ToList();
         (WaitReason Reason, TimeSpan Duration) wait = default;
         Leader.Replica!.Waits.OnEnded = (command, reason, duration, _) =>
         {
-            if (command == write)
+            if (command == writes[0])
             {
                 wait = (reason, duration);
             }
         };
 
-        Leader.Propose(write, _ => { });
-        _cluster.Wait(31);
+        writes.ForEach(write => Leader.Propose(write, _ => { }));
+        _cluster.Wait(timeoutSeconds + 1);
 
-        Assert.Equal(isQuota, Assert.IsType<WriteResult.Rejected>(write.Result).IsOutOfSpace);
+        var refusals = writes.Select(write => Assert.IsType<WriteResult.Rejected>(write.Result));
+        Assert.All(refusals, refusal => Assert.Equal(isQuota, refusal.IsOutOfSpace));
         Assert.Equal(isQuota ? WaitReason.Quota : WaitReason.SizeLimit, wait.Reason);
         Assert.Equal(timeoutSeconds, wait.Duration.TotalSeconds, tolerance: 0.1); // In simulated time.
     }

@@ -163,7 +163,7 @@ internal sealed class DisasterSimulation
             Address = shard.Options.Find(shard.Name)!.Entry,
             ConfiguredShards = [.. shard.Options.Shards.Select(address => address.Name)],
         };
-        router = new ShardRouter(shard.Options, replica.Store, context.Loop, context.Throttle, tasks);
+        router = new ShardRouter(shard.Options, replica.Store, context.Loop, tasks);
         var mover = new SlotMover(context);
         var contacts = _contacts[context] = [];
         return new(context, mover, tasks, router, new(router, mover.Members, context, PollAsync, tasks, machine));

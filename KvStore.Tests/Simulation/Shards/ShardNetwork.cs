@@ -53,7 +53,7 @@ internal sealed class ShardNetwork(World world)
         var process = _processes[leaders[world.Random.Next(leaders.Count)]];
         if (world.OneIn(100))
         {
-            process.Context.Throttle.OnRequest();
+            process.Context.Pacer.OnWrites(count: 200, bytes: 0); // The next steps are throttled.
         }
 
         Run(process, async () =>

@@ -41,7 +41,7 @@ public sealed class ShardScenarioTests
         var context = CreateContext("follower1");
         var variables = new Dictionary<string, string> { ["SHARD"] = "shard1", ["SHARDS"] = Shards };
         var options = ShardOptions.Read(new SettingsReader(variables.GetValueOrDefault))!;
-        var router = new ShardRouter(options, context.Replica.Store, context.Loop, context.Throttle, _tasks);
+        var router = new ShardRouter(options, context.Replica.Store, context.Loop, _tasks);
         var other = _map with { Self = "shard2", ConfirmedBy = "other" };
         var answer = hasAgreed ? other : null;
         using var monitor = new ShardMonitor(router, new(context), context, PollAsync, _tasks, context.Log);
@@ -71,7 +71,7 @@ public sealed class ShardScenarioTests
     {
         var variables = new Dictionary<string, string> { ["SHARD"] = "shard1", ["SHARDS"] = Shards };
         var options = ShardOptions.Read(new SettingsReader(variables.GetValueOrDefault))!;
-        var router = new ShardRouter(options, _leader.Replica.Store, _leader.Loop, _leader.Throttle, _tasks);
+        var router = new ShardRouter(options, _leader.Replica.Store, _leader.Loop, _tasks);
         var answers = false;
         using var monitor = new ShardMonitor(router, new(_leader), _leader, PollAsync, _tasks, _leader.Log);
         _tasks.Schedule(TimeSpan.Zero, () => _ = monitor.RunAsync(CancellationToken.None));

@@ -113,7 +113,7 @@ internal sealed class SnapshotSaveCommand : ClusterCommand
 
         using var store = NodeStore.Open(directory, nodeId: null);
         using var backup = store.OpenBackup(store.Bounds.TimeMs, BackupFile.PartBytes);
-        await BackupFile.WriteAsync(backup, file, dutyCycle: 1, cancellationToken);
+        await BackupFile.WriteAsync(backup, file, getRest: static _ => TimeSpan.Zero, cancellationToken);
         return directory;
     }
 

@@ -12,8 +12,8 @@ namespace KvStore.Storage;
 /// <param name="minOverwrittenBytes">The same for garbage that writes have made up for, once they have ended.</param>
 internal sealed class CompactionPolicy(long minGarbageBytes, long minOverwrittenBytes)
 {
-    /// <summary>The size of the entries between two checks from which the store is busy.</summary>
-    public const int BusyBytes = 256 << 10;
+    /// <summary>The size of the entries between two checks from which writes count as a burst.</summary>
+    public const int BurstBytes = 256 << 10;
 
     // One compaction after a series of deletes is cheaper than several during it.
     private const int MaxPostponedChecks = 10;
@@ -68,7 +68,7 @@ internal sealed class CompactionPolicy(long minGarbageBytes, long minOverwritten
         }
 
         var threshold = Math.Max(minGarbageBytes, fileBytes / 10);
-        var hasOverwritten = applied.Logged < BusyBytes && garbageBytes >= Math.Max(threshold, minOverwrittenBytes);
+        var hasOverwritten = applied.Logged < BurstBytes && garbageBytes >= Math.Max(threshold, minOverwrittenBytes);
         if (_surplusBytes < threshold && !hasOverwritten)
         {
             _postponedChecks = 0;
@@ -81,10 +81,10 @@ internal sealed class CompactionPolicy(long minGarbageBytes, long minOverwritten
     /// <summary>Returns whether the blob files have so much garbage, or are so many, that a rewrite is due.</summary>
     /// <remarks>Under load it waits for a third if there is space, and so copies two bytes for each freed.</remarks>
     /// <param name="availableBytes">The free disk space; 0 if it is low. The garbage must not use it up.</param>
-    public bool ShouldRewriteBlobs(FamilySize size, long fileCount, bool isBusy, long availableBytes)
+    public bool ShouldRewriteBlobs(FamilySize size, long fileCount, bool isInBurst, long availableBytes)
     {
         var fileBytes = size.RowBytes + size.BlobGarbageBytes;
-        var threshold = Math.Clamp(availableBytes / BlobPassDivisor, fileBytes / 100, fileBytes / (isBusy ? 3 : 10));
+        var threshold = Math.Clamp(availableBytes / BlobPassDivisor, fileBytes / 100, fileBytes / (isInBurst ? 3 : 10));
         return size.BlobGarbageBytes >= Math.Max(threshold, availableBytes == 0 ? 1 : minGarbageBytes)
             || fileCount > MinBlobFileLimit + (size.RowBytes / BytesPerBlobFile);
     }

@@ -41,7 +41,7 @@ internal sealed class LargeDataTuner : IDisposable
     private readonly PeriodicThread _thread; // Not the reclaimer's, whose compactions can take hours.
     private AppliedBytes _applied; // Since the previous tuning.
     private long _tunedAtMs = Environment.TickCount64;
-    private bool _isBusy;
+    private bool _isInBurst;
     private long _measuredSstBytes;
     private long _savedBytes; // What blocks would lose at most if their values were compressed one by one.
     private double? _compressedShare; // The size of the latest writes after compression, from 0 to 1.
@@ -91,9 +91,9 @@ internal sealed class LargeDataTuner : IDisposable
         AppliedBytes applied;
         lock (_lock)
         {
-            var wasBusy = _isBusy;
-            _isBusy = _applied.Logged >= CompactionPolicy.BusyBytes;
-            if (wasBusy && !_isBusy && MayApplySeldom)
+            var wasInBurst = _isInBurst;
+            _isInBurst = _applied.Logged >= CompactionPolicy.BurstBytes;
+            if (wasInBurst && !_isInBurst && MayApplySeldom)
             {
                 return;
             }
@@ -115,7 +115,7 @@ internal sealed class LargeDataTuner : IDisposable
         _bulkLoad = isLarge && !isShortOfSpace ? Classify(applied, minLoadBytes) : BulkLoad.None;
 
         // After a burst, the files are compacted, so that a later reader or a failover finds few.
-        var isUnreadBurst = IsUnread && applied.Logged >= CompactionPolicy.BusyBytes && !isShortOfSpace;
+        var isUnreadBurst = IsUnread && applied.Logged >= CompactionPolicy.BurstBytes && !isShortOfSpace;
         var level0Files = isUnreadBurst || _bulkLoad == BulkLoad.Rows ? RocksDbOptions.LargeLevel0Files
             : _bulkLoad == BulkLoad.Blobs ? RocksDbOptions.LargeLevel0Files / 2
             : RocksDbOptions.Level0Files;

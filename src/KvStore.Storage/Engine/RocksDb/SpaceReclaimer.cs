@@ -57,7 +57,7 @@ internal sealed class SpaceReclaimer : IDisposable
     private readonly long _budgetBytes;
     private readonly Garbage[] _families;
     private readonly PeriodicThread _thread;
-    private bool _isBusy;
+    private bool _isInBurst;
     private long _restEndsAtMs;
     private bool _hasLargeWalFiles;
 
@@ -92,22 +92,22 @@ internal sealed class SpaceReclaimer : IDisposable
 
     private void CheckAll()
     {
-        var wasBusy = _isBusy;
-        _isBusy = (_families[0].NewBytes + _families[1].NewBytes).Logged >= CompactionPolicy.BusyBytes;
-        if (wasBusy && !_isBusy && _tuner.MayApplySeldom)
+        var wasInBurst = _isInBurst;
+        _isInBurst = (_families[0].NewBytes + _families[1].NewBytes).Logged >= CompactionPolicy.BurstBytes;
+        if (wasInBurst && !_isInBurst && _tuner.MayApplySeldom)
         {
             return;
         }
 
-        Array.ForEach(_families, garbage => Check(garbage, _isBusy));
-        if (_hasLargeWalFiles && !_isBusy)
+        Array.ForEach(_families, garbage => Check(garbage, _isInBurst));
+        if (_hasLargeWalFiles && !_isInBurst)
         {
             _hasLargeWalFiles = false;
             _database.ShrinkWalFiles();
         }
     }
 
-    private void Check(Garbage garbage, bool isBusy)
+    private void Check(Garbage garbage, bool isInBurst)
     {
         var family = garbage.Family;
         var (applied, ranges, rangeCount) = garbage.TakeChanges();
@@ -135,7 +135,7 @@ internal sealed class SpaceReclaimer : IDisposable
         // A deleted key counts in both of the first two estimates.
         var garbageBytes = Math.Max(garbage.ReplacedBytes, garbage.TombstoneBytes ?? 0) + garbage.RangeBytes;
         var isDue = garbage.Policy.Check(fileBytes, garbageBytes, applied, isShortOfSpace);
-        var isResting = isBusy && !isShortOfSpace && Environment.TickCount64 < _restEndsAtMs;
+        var isResting = isInBurst && !isShortOfSpace && Environment.TickCount64 < _restEndsAtMs;
         var rewrittenBytes = (long)(size.SstBytes * (1 - ((double)garbageBytes / Math.Max(1, fileBytes))));
         if ((isDue || garbage.LargeRanges.Count > 0) && !isResting && HasSpaceToRewrite(rewrittenBytes))
         {
@@ -145,19 +145,19 @@ internal sealed class SpaceReclaimer : IDisposable
 
         if (size.BlobBytes > 0)
         {
-            CheckBlobFiles(garbage, size, isBusy);
+            CheckBlobFiles(garbage, size, isInBurst);
         }
     }
 
     // It never rests, because RocksDB's own compactions leave this garbage.
-    private void CheckBlobFiles(Garbage garbage, FamilySize size, bool isBusy)
+    private void CheckBlobFiles(Garbage garbage, FamilySize size, bool isInBurst)
     {
         var family = garbage.Family;
         var fileCount = _database.GetProperty(family, "rocksdb.num-blob-files");
         var availableBytes = _volume.Measure().AvailableBytes;
 
         // While a snapshot or a backup holds on to the files of an earlier pass, another would only fill the disk.
-        if (garbage.Policy.ShouldRewriteBlobs(size, fileCount, isBusy, IsDiskLow ? 0 : availableBytes)
+        if (garbage.Policy.ShouldRewriteBlobs(size, fileCount, isInBurst, IsDiskLow ? 0 : availableBytes)
             && !_database.HasPinnedBlobs(family))
         {
             var stepBytes = _budgetBytes / RocksDbOptions.MaxCompactionDivisor;

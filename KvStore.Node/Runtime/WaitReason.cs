@@ -1,4 +1,4 @@
-namespace KvStore.Node.Execution;
+namespace KvStore.Node.Runtime;
 
 /// <summary>
 /// Why a write that has reached the replication loop is not in the log yet. Traces and metrics use these names, and
@@ -9,7 +9,7 @@ internal enum WaitReason
     /// <summary>The write does not wait.</summary>
     None,
 
-    /// <summary>All writes wait for more to share their fsync; see <see cref="Execution.GroupCommit"/>.</summary>
+    /// <summary>All writes wait for more writes to share their fsync.</summary>
     GroupCommit,
 
     /// <summary>All writes wait so that the next leader can catch up.</summary>

@@ -33,8 +33,7 @@ public sealed class RecoveryClient(ClusterClient cluster)
             responses = await NodeResponse.PollAsync(cluster.Nodes, untried, cancellationToken);
         }
 
-        return await Task.WhenAll(
-            _addresses.Values.Select(address => cluster.Nodes.GetSurvivorAsync(address, cancellationToken)));
+        return await Task.WhenAll(_addresses.Keys.Select(id => GetSurvivorAsync(id, cancellationToken)));
     }
 
     /// <summary>Moves the survivors to the new cluster, and returns once the source leads it.</summary>
@@ -57,6 +56,21 @@ public sealed class RecoveryClient(ClusterClient cluster)
             }
 
             await MoveAsync(_addresses[id], plan.Request, cancellationToken);
+        }
+    }
+
+    // Without a secret, a node that lacks the data has no users to check. To skip it could be to skip committed writes.
+    private async Task<SurvivorInfo> GetSurvivorAsync(string id, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await cluster.Nodes.GetSurvivorAsync(_addresses[id], cancellationToken);
+        }
+        catch (NodeException e) when (e.IsTransient)
+        {
+            throw new NodeException(
+                $"{id} runs, but does not say what it has. {e.Message} If that lasts, stop it, and repeat the command.",
+                e);
         }
     }
 

@@ -153,7 +153,8 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             {
                 // Other writes can have to wait for a large one, for as long as its fragments advance (Rule 18).
                 var awaitsLargeWrite = hasCommit && world.Leader?.Replica!.IsPausedForLargeWrite == true;
-                _gap.Extend(PollInterval, isExcused: awaitsSnapshot || awaitsLargeWrite || world.Time.Now <= healthyAt);
+                var isQuorumBlocked = world.Time.Now <= healthyAt;
+                _gap.Extend(PollInterval, isQuorumBlocked, isExcused: awaitsSnapshot || awaitsLargeWrite);
             }
         }
     }

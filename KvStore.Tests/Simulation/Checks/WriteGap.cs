@@ -52,10 +52,16 @@ internal sealed class WriteGap(World world)
     }
 
     /// <summary>Adds an interval in which no write has succeeded.</summary>
-    /// <param name="isExcused">Whether the quorum was paused, or had to wait for a snapshot or a large write.</param>
-    public void Extend(TimeSpan interval, bool isExcused)
+    /// <param name="isQuorumBlocked">Whether a node of the quorum was still in an earlier pause or fsync.</param>
+    /// <param name="isExcused">Whether the quorum had to wait for a snapshot or a large write.</param>
+    public void Extend(TimeSpan interval, bool isQuorumBlocked, bool isExcused)
     {
         _length += interval;
+        if (isQuorumBlocked)
+        {
+            return; // A slow leader cannot tell yet that another node would be faster.
+        }
+
         var maxSlowLeaderTime = world.Leader?.Replica!.Raft.Format < FormatVersions.FitnessReports
             ? MaxSlowLeaderTimeBeforeReports
             : MaxSlowLeaderSyncs * world.Options.Timeouts.Yield; // A longer fsync counts as a hang.

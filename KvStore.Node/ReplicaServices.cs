@@ -50,6 +50,8 @@ internal static class ReplicaServices
         AddPart(replica => replica.Fences);
         AddPart(replica => replica.Quota);
         AddPart(replica => replica.Comparison);
+        AddPart(replica => replica.Pacer);
+        AddPart(replica => replica.Statistics);
 
         services.AddSingleton(provider => CreateWatchdog(provider, options.NodeId));
         services.AddSingleton(provider => new LoopThread(
@@ -67,7 +69,6 @@ internal static class ReplicaServices
         services.AddSingleton<ReplicationLoop>();
         services.AddSingleton<ClientPause>();
         services.AddSingleton<LoopMaintenance>();
-        AddPart(replica => replica.Pacer);
         services.AddSingleton<NodeStatus>();
         services.AddSingleton<ClusterAdmin>();
 

@@ -121,6 +121,20 @@ public sealed class ExportToServerTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task An_import_from_KvStore_takes_no_housekeeping_for_a_write()
+    {
+        await RunAsync(Source, "SET first 1", "SET brief 1 PX 200");
+        using var source = new RespClient(GetEndpoint(Source));
+        var before = KeyReader.ReadChangeMark(source);
+
+        await Eventually.IsTrueAsync("the sweep", async () => await RunAsync(Source, "DBSIZE") is [":1"]);
+        Assert.Equal(before, KeyReader.ReadChangeMark(source));
+
+        await RunAsync(Source, "SET first 2");
+        Assert.NotEqual(before, KeyReader.ReadChangeMark(source));
+    }
+
+    [Fact]
     public async Task A_rename_during_the_search_for_extra_keys_makes_the_export_incomplete()
     {
         await RunAsync(Source, "SET first 1");

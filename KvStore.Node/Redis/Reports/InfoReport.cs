@@ -11,6 +11,7 @@ namespace KvStore.Node.Redis;
 /// <summary>Builds the reply to <c>INFO</c>, with the field names of Redis that dashboards and tools expect.</summary>
 internal sealed class InfoReport(
     CommandQueue commands,
+    WriteStatistics writes,
     DiskQuota diskQuota,
     DirectorySize directorySize,
     Volume dataVolume,
@@ -228,7 +229,7 @@ internal sealed class InfoReport(
         "aof_last_write_status:ok",
     ];
 
-    private static IEnumerable<string> GetStatsSection(RedisServer server)
+    private IEnumerable<string> GetStatsSection(RedisServer server)
     {
         var statistics = server.Statistics;
         var tracked = server.Tracking.Count();
@@ -260,6 +261,8 @@ internal sealed class InfoReport(
             $"total_error_replies:{statistics.Errors.Sum(error => error.Value)}",
             $"total_write_executions:{server.Executor.WriteExecutions}",
             $"total_write_reexecutions:{server.Executor.WriteReexecutions}",
+            $"total_client_writes:{writes.WriteCount}",
+            $"leader_term:{server.Status.Term}",
             $"total_sentinel_lookups:{statistics[Counter.SentinelLookups]}",
         ];
     }

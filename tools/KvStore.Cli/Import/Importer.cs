@@ -86,8 +86,8 @@ internal sealed class Importer(
         {
             var advice = stream is not null
                 ? "stop all writers to the source, and run the import again"
-                : "stop all writers to any of its databases, and run the import again (a save of Redis or an expiry in "
-                    + "KvStore also counts; for KvStore, use kvstore export)";
+                : "stop all writers to any of its databases, and run the import again (a save of Redis or a failover "
+                    + "also counts; for KvStore, use kvstore export)";
             _copier.ReportMissing($"any write that the source received during the verification; {advice}");
         }
 

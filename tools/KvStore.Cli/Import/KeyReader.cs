@@ -51,14 +51,19 @@ internal static class KeyReader
     }
 
     /// <summary>
-    /// Returns a text that changes with every write, but also when Redis saves its data or a key of KvStore expires.
+    /// Returns a text that changes with every write, but also when Redis saves its data or KvStore fails over.
     /// Null if the server reports nothing of the kind.
     /// </summary>
     public static string? ReadChangeMark(RespClient client)
     {
         if (FindInfoField(client, "server", "server_name") == "kvstore")
         {
-            return FindInfoField(client, "replication", "master_repl_offset"); // Redis's offset also counts its pings.
+            // The log also grows by itself, as after a flush. But only a leader counts writes, and not a move's keys.
+            var countsAllWrites = FindInfoField(client, "replication", "role") == "master"
+                && FindInfoField(client, "cluster", "cluster_enabled") == "0";
+            return countsAllWrites && FindInfoField(client, "stats", "total_client_writes") is { } writeCount
+                ? $"{FindInfoField(client, "stats", "leader_term")} {writeCount}"
+                : FindInfoField(client, "replication", "master_repl_offset"); // Redis's offset also counts its pings.
         }
 
         // A save resets the count, which could then be the same again.

@@ -250,7 +250,8 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     }
 
     private static bool CanVote(Machine machine) =>
-        machine is { HasIntactStore: true, StoreProblem: null, Replica.Raft.State.BelongsToCluster: true };
+        machine is { HasIntactStore: true, StoreProblem: null, Replica.Raft.State.BelongsToCluster: true }
+        && !machine.MayGetRebuildGrant;
 
     // A change that is in progress goes on, so the core must be a quorum in every configuration that it can lead to.
     private bool CanDoWithout(List<Machine> machines) => world.Oracle.PossibleConfigs

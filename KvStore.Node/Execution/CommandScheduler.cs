@@ -314,7 +314,7 @@ internal sealed class CommandScheduler(
                 // If a write has waited for space in vain, so have those behind it.
                 if (command.State != CommandState.Logged)
                 {
-                    next.LacksSpaceSince = command.LacksSpaceSince;
+                    next.ExpiredWait = command.ExpiredWait;
                 }
 
                 pipeline.Current = next;

@@ -65,6 +65,13 @@ internal sealed class GroupCommit
         return TimeSpan.Zero;
     }
 
+    /// <summary>Ends a delay, because the loop takes the queued writes without asking <see cref="GetDelay"/>.</summary>
+    public void CancelDelay()
+    {
+        _isDelaying = false;
+        Volatile.Write(ref _wakeThreshold, 0);
+    }
+
     /// <summary>Plans a new batch, once its first write is queued.</summary>
     /// <param name="inFlight">The number of writes without a result, including the queued ones.</param>
     /// <param name="now">The current monotonic time.</param>

@@ -336,7 +336,7 @@ internal sealed class Replica
 
         var mayDelayBatch =
             _scheduler.QueueWait == WaitReason.None && !_admission.HasApplyBacklog && _admission.NextTimer is null;
-        var batchDelay = mayDelayBatch ? Commands.GetBatchDelay(Executor.OffloadedCount) : TimeSpan.Zero;
+        var batchDelay = Commands.GetBatchDelay(Executor.OffloadedCount, mayDelayBatch);
         var wasTransferring = Raft.IsTransferringLeadership;
         var queueWait = _admission.GetQueueWait(isCollecting: batchDelay > TimeSpan.Zero);
         var mayPropose = queueWait == WaitReason.None;

@@ -261,7 +261,8 @@ internal sealed class InfoReport(
             $"total_error_replies:{statistics.Errors.Sum(error => error.Value)}",
             $"total_write_executions:{server.Executor.WriteExecutions}",
             $"total_write_reexecutions:{server.Executor.WriteReexecutions}",
-            $"total_client_writes:{writes.WriteCount}",
+            $"total_client_writes:{writes.LoggedCount}",
+            $"total_completed_writes:{writes.WriteCount}",
             $"leader_term:{server.Status.Term}",
             $"total_sentinel_lookups:{statistics[Counter.SentinelLookups]}",
         ];

@@ -255,9 +255,10 @@ internal sealed class WriteAdmission(
             return limit.Refuse("The keys of moving slots do not fit", remedy);
         }
 
-        if (waitTime >= SpaceTimeout || HasOutlastedClient(command))
+        if (waitTime >= SpaceTimeout || HasOutlastedClient(command) || command.ExpiredWait == WaitReason.SizeLimit)
         {
-            return new($"Eviction has not made room for the write in {waitTime.TotalSeconds:0} s. Try again.");
+            command.ExpiredWait = WaitReason.SizeLimit;
+            return new("Eviction has not made room for the write in time. Try again.");
         }
 
         return CanAcceptWrites ? null : RejectForLostQuorum(); // Without a quorum nothing is evicted.
@@ -297,10 +298,15 @@ internal sealed class WriteAdmission(
     // A blocked command has a claim to the value that has woken it, which it would lose by waiting.
     private bool CanWaitForQuota(PendingCommand command)
     {
+        if (HasOutlastedClient(command))
+        {
+            command.ExpiredWait = WaitReason.Quota;
+        }
+
         var waitTime = GetWaitTime(command);
         return CanAcceptWrites
             && command.BlockingKeys is null
-            && !HasOutlastedClient(command)
+            && command.ExpiredWait != WaitReason.Quota
             && evictor.TryMakeRoom(command.NeededBytes, waitTime, isOverdue: waitTime >= SpaceTimeout)
             && !commands.IsDraining;
     }

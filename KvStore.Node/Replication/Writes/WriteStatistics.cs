@@ -20,6 +20,9 @@ internal sealed class WriteStatistics(TimeProvider time)
     /// <summary>The number of writes that completed as a success or with an unknown outcome.</summary>
     public long WriteCount { get; private set; }
 
+    /// <summary>The number of writes that have been logged, whether or not they have completed.</summary>
+    public long LoggedCount { get; private set; }
+
     /// <summary>The timeline of the latest successful write; null if there is none.</summary>
     public WriteTimeline? Last => Find(_lastSuccess);
 
@@ -38,6 +41,7 @@ internal sealed class WriteStatistics(TimeProvider time)
     {
         if (IsClientWrite(write))
         {
+            LoggedCount++;
             if (_timelines.Length == 0)
             {
                 _timelines = new WriteTimeline?[TimelineCapacity];

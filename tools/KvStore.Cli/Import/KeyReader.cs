@@ -61,8 +61,11 @@ internal static class KeyReader
             // The log also grows by itself, as after a flush. But only a leader counts writes, and not a move's keys.
             var countsAllWrites = FindInfoField(client, "replication", "role") == "master"
                 && FindInfoField(client, "cluster", "cluster_enabled") == "0";
-            return countsAllWrites && FindInfoField(client, "stats", "total_client_writes") is { } writeCount
-                ? $"{FindInfoField(client, "stats", "leader_term")} {writeCount}"
+            var counts = Array.ConvertAll(
+                ["total_client_writes", "total_completed_writes", "leader_term"],
+                field => FindInfoField(client, "stats", field));
+            return countsAllWrites && counts[0] is not null
+                ? string.Join(' ', counts)
                 : FindInfoField(client, "replication", "master_repl_offset"); // Redis's offset also counts its pings.
         }
 

@@ -1,3 +1,5 @@
+using KvStore.Node.Runtime;
+
 namespace KvStore.Node.Execution;
 
 /// <summary>
@@ -11,6 +13,9 @@ internal sealed class CommandPipeline
 
     /// <summary>The monotonic time until which the connection counts as a part of a bulk load.</summary>
     public TimeSpan LoadsUntil { get; set; }
+
+    /// <summary>The latest wait for space that has timed out, with the monotonic time of that.</summary>
+    public (WaitReason Reason, TimeSpan At) LastTimeout { get; set; }
 
     /// <summary>The later commands that have left the queue and wait for <see cref="Current"/>, oldest first.</summary>
     public Queue<PendingCommand> Waiting { get; } = new();

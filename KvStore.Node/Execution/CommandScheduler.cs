@@ -311,12 +311,6 @@ internal sealed class CommandScheduler(
             pipeline.Current = null;
             if (pipeline.Waiting.TryDequeue(out var next))
             {
-                // If a write has waited for space in vain, so have those behind it.
-                if (command.State != CommandState.Logged)
-                {
-                    next.ExpiredWait = command.ExpiredWait;
-                }
-
                 pipeline.Current = next;
                 Resume(next);
             }

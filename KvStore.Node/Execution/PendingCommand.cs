@@ -140,9 +140,6 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// <summary>Set by admission: when the write first lacked space, in monotonic time; null if it has not.</summary>
     public TimeSpan? LacksSpaceSince { get; set; }
 
-    /// <summary>The wait at whose deadline this write was refused, or the one before it in its pipeline.</summary>
-    public WaitReason ExpiredWait { get; set; }
-
     /// <summary>Set by admission: the headroom for which the write waits.</summary>
     public long NeededBytes { get; set; }
 

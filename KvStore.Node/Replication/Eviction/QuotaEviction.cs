@@ -23,7 +23,6 @@ internal sealed class QuotaEviction(DiskQuota quota)
     private static readonly TimeSpan MinReclaimTime = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan DemandTimeout = TimeSpan.FromSeconds(1);
 
-    private readonly SharedTimeout _timeout = new();
     private long _sizeBeforeStep;
     private TimeSpan _reclaimedAt;
     private TimeSpan? _lastDemandAt; // When a write last did not fit.
@@ -35,22 +34,19 @@ internal sealed class QuotaEviction(DiskQuota quota)
     /// <summary>Returns whether a write that does not fit should wait for eviction, rather than be refused.</summary>
     /// <param name="neededBytes">The headroom that it needs.</param>
     /// <param name="waitTime">How long it has waited so far.</param>
-    /// <param name="isOverdue">Whether that is too long.</param>
-    public bool TryHold(SizeLimit[] limits, long neededBytes, TimeSpan waitTime, bool isOverdue, TimeSpan now)
+    public bool TryHold(SizeLimit[] limits, long neededBytes, TimeSpan waitTime, TimeSpan now)
     {
         // A write that could never fit evicts nothing, as far as the sizes tell. They are only an upper bound, because
         // they are uncompressed, and include the keys without a TTL.
         var evictableBytes = limits.Sum(static limit => limit.CandidateCount > 0 ? limit.SizeBytes : 0);
-        var canFit = neededBytes < quota.GetHeadroomBytes() + Math.Min(evictableBytes, quota.Status.UsedBytes);
-        var hasTimedOut = _timeout.AppliesTo(neededBytes, isOverdue, now, canFit);
-        if (!canFit)
+        if (neededBytes >= quota.GetHeadroomBytes() + Math.Min(evictableBytes, quota.Status.UsedBytes))
         {
-            return now < _reclaimedAt && neededBytes < quota.Status.LimitBytes && !hasTimedOut;
+            return now < _reclaimedAt && neededBytes < quota.Status.LimitBytes;
         }
 
         _lastDemandAt = now;
         _longestWait = TimeSpan.FromTicks(Math.Max(_longestWait?.Ticks ?? 0, waitTime.Ticks));
-        return !hasTimedOut;
+        return true;
     }
 
     /// <summary>Starts the next step if it is due.</summary>

@@ -33,6 +33,9 @@ internal sealed class WriteAdmission(
     // The keys of moving slots count toward a size limit but cannot be evicted, so waiting may be in vain.
     private static readonly TimeSpan MovingSlotsTimeout = TimeSpan.FromSeconds(5);
 
+    // For so long after a write has timed out, those behind it do not wait for the same reason.
+    private static readonly TimeSpan NoWaitTime = TimeSpan.FromSeconds(5);
+
     // Space also comes from deletions, compactions and changed settings, which end no round of eviction.
     private static readonly TimeSpan RecheckInterval = TimeSpan.FromMilliseconds(20);
 
@@ -247,21 +250,17 @@ internal sealed class WriteAdmission(
 
     private WriteResult.Rejected? FindReasonToGiveUp(PendingCommand command, Transaction txn, SizeLimit limit)
     {
-        var waitTime = GetWaitTime(command);
-        if (waitTime >= MovingSlotsTimeout && txn.Catalog.Slots is { HasForeignKeys: true })
+        var isMoving = txn.Catalog.Slots is { HasForeignKeys: true };
+        if (!HasTimedOut(command, WaitReason.SizeLimit, isMoving ? MovingSlotsTimeout : SpaceTimeout))
         {
-            var isImport = txn.Entry!.SlotChange != SlotChange.None;
-            var remedy = isImport ? "Raise it, and move them again." : "Raise it, or wait until the move has ended.";
-            return limit.Refuse("The keys of moving slots do not fit", remedy);
+            return CanAcceptWrites ? null : RejectForLostQuorum(); // Without a quorum nothing is evicted.
         }
 
-        if (waitTime >= SpaceTimeout || HasOutlastedClient(command) || command.ExpiredWait == WaitReason.SizeLimit)
-        {
-            command.ExpiredWait = WaitReason.SizeLimit;
-            return new("Eviction has not made room for the write in time. Try again.");
-        }
-
-        return CanAcceptWrites ? null : RejectForLostQuorum(); // Without a quorum nothing is evicted.
+        var isImport = txn.Entry!.SlotChange != SlotChange.None;
+        var remedy = isImport ? "Raise it, and move them again." : "Raise it, or wait until the move has ended.";
+        return isMoving
+            ? limit.Refuse("The keys of moving slots do not fit", remedy)
+            : new("Eviction has not made room for the write in time. Try again.");
     }
 
     // Rule 19: holds or refuses a write that grows the data beyond the headroom.
@@ -296,20 +295,11 @@ internal sealed class WriteAdmission(
     }
 
     // A blocked command has a claim to the value that has woken it, which it would lose by waiting.
-    private bool CanWaitForQuota(PendingCommand command)
-    {
-        if (HasOutlastedClient(command))
-        {
-            command.ExpiredWait = WaitReason.Quota;
-        }
-
-        var waitTime = GetWaitTime(command);
-        return CanAcceptWrites
-            && command.BlockingKeys is null
-            && command.ExpiredWait != WaitReason.Quota
-            && evictor.TryMakeRoom(command.NeededBytes, waitTime, isOverdue: waitTime >= SpaceTimeout)
-            && !commands.IsDraining;
-    }
+    private bool CanWaitForQuota(PendingCommand command) => CanAcceptWrites
+        && command.BlockingKeys is null
+        && evictor.TryMakeRoom(command.NeededBytes, GetWaitTime(command))
+        && !HasTimedOut(command, WaitReason.Quota, SpaceTimeout)
+        && !commands.IsDraining;
 
     private Verdict.Wait HoldForSpace(PendingCommand command, WaitReason reason)
     {
@@ -324,10 +314,20 @@ internal sealed class WriteAdmission(
 
     private TimeSpan GetWaitTime(PendingCommand command) => clock.Elapsed - command.LacksSpaceSince ?? TimeSpan.Zero;
 
-    // A client that gave up must not be surprised by its write much later. One may also close its connection right
-    // after sending, however, and then gets as long as any write may take.
-    private bool HasOutlastedClient(PendingCommand command) =>
-        command.ClientClosed.IsCancellationRequested && GetWaitTime(command) >= options.WriteTimeout;
+    private bool HasTimedOut(PendingCommand command, WaitReason reason, TimeSpan timeout)
+    {
+        // A client that gave up must not be surprised by its write much later. One may also close its connection right
+        // after sending, however, and then gets as long as any write may take.
+        var waitTime = GetWaitTime(command);
+        if (waitTime >= timeout || (command.ClientClosed.IsCancellationRequested && waitTime >= options.WriteTimeout))
+        {
+            command.Pipeline?.LastTimeout = (reason, clock.Elapsed);
+            return true;
+        }
+
+        return command.Pipeline?.LastTimeout is { } last
+            && last.Reason == reason && clock.Elapsed < last.At + NoWaitTime;
+    }
 
     private WriteResult.Rejected RejectForLostQuorum() =>
         new(ClusterDiagnosis.DescribeLostQuorum(raft)) { IsLeadershipInDoubt = true };

@@ -10,6 +10,7 @@ public sealed class EvictionScenarioTests
     private const int ValueBytes = 939;
     private const int KeyBytes = 1_000; // With the name, the prefix of database 1, and the overhead.
     private const int Limit = 100 * KeyBytes;
+    private const int LastSlot = HashSlot.Count - 1;
 
     private readonly List<WriteResult> _results = [];
     private Scenario _cluster = CreateCluster(new RaftLimits());
@@ -186,21 +187,31 @@ public sealed class EvictionScenarioTests
     }
 
     [Theory]
-    [InlineData(true, false, 30)]
-    [InlineData(true, true, 5)]
-    [InlineData(false, false, 30)]
-    [InlineData(false, true, 5)]
-    public void A_wait_for_space_names_its_reason_and_ends_sooner_if_the_client_has_gone(
-        bool isQuota, bool isClientGone, int timeoutSeconds)
+    [InlineData(true, false, false, 30)]
+    [InlineData(true, true, false, 5)]
+    [InlineData(false, false, false, 30)]
+    [InlineData(false, true, false, 5)]
+    [InlineData(false, false, true, 5)]
+    public void A_pipeline_waits_for_space_once_and_less_long_if_the_client_has_gone_or_slots_move(
+        bool isQuota, bool isClientGone, bool hasForeignKeys, int timeoutSeconds)
     {
         _cluster = CreateCluster(new RaftLimits(), quotaBytes: isQuota ? 200_000 : null, writeTimeoutSeconds: 5);
+        if (hasForeignKeys)
+        {
+            var map = new SlotMap("id", "a", [new(0, LastSlot - 1, "a"), new(LastSlot, LastSlot, "b")])
+            {
+                Move = new("move", "b", "a", SlotSet.Parse($"{LastSlot}"), Epoch: 2, MovePhase.Importing),
+            };
+            Leader.Propose(CreateCommand(database: 0, txn => txn.TryAssignSlots(map)), _ => { });
+        }
+
         Configure(isQuota ? "0" : $"{Limit}", "allkeys-lru");
         Write(first: 0, count: 100);
         AssertAllSucceed(100);
         Leader.WorkerTime = TimeSpan.FromMinutes(2); // Eviction finds no victims in time.
         Write(first: 100, count: 150);
         var pipeline = new CommandPipeline();
-        var writes = Enumerable.Range(250, 10).Select(number => new PendingCommand([], arrivedAt: 1)
+        var writes = Enumerable.Range(250, 11).Select(number => new PendingCommand([], arrivedAt: 1)
         {
             Execute = CreatePut(number, ValueBytes, database: 1).Execute,
             Fingerprint = ++_lastId,
@@ -216,13 +227,18 @@ public sealed class EvictionScenarioTests
             }
         };
 
-        writes.ForEach(write => Leader.Propose(write, _ => { }));
+        writes[..10].ForEach(write => Leader.Propose(write, _ => { }));
         _cluster.Wait(timeoutSeconds + 1);
 
-        var refusals = writes.Select(write => Assert.IsType<WriteResult.Rejected>(write.Result));
-        Assert.All(refusals, refusal => Assert.Equal(isQuota, refusal.IsOutOfSpace));
+        var refusals = writes[..10].Select(write => Assert.IsType<WriteResult.Rejected>(write.Result));
+        Assert.All(refusals, refusal => Assert.Equal(isQuota || hasForeignKeys, refusal.IsOutOfSpace));
         Assert.Equal(isQuota ? WaitReason.Quota : WaitReason.SizeLimit, wait.Reason);
         Assert.Equal(timeoutSeconds, wait.Duration.TotalSeconds, tolerance: 0.1); // In simulated time.
+
+        _cluster.Wait(5);
+        Leader.Propose(writes[10], _ => { });
+        _cluster.Wait(1);
+        Assert.Equal(wait.Reason, writes[10].Wait.Reason); // A later write gets a wait of its own again.
     }
 
     [Fact]

@@ -98,15 +98,22 @@ public sealed class CatchUpTests
     }
 
     // The writes commit without the follower, but need it to reach W.
-    [Fact]
-    public void Writes_that_wait_for_a_snapshot_are_rejected_before_they_outrun_it()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Writes_that_wait_for_a_snapshot_are_rejected_before_they_outrun_it(bool doesAnotherFail)
     {
         var cluster = CreateCluster(keyCount: 40, Limits with { MaxMessageBytes = 1, MaxPendingBytes = 2_000 });
-        cluster.ChangeSettings(settings => settings with { WriteQuorum = 5 });
+        cluster.ChangeSettings(settings => settings with { WriteQuorum = doesAnotherFail ? 4 : 5 });
         cluster.Wait(1);
         cluster.World.MaxBackgroundWorkMs = 1_200;
         cluster.RestartWithEmptyDisk(Follower);
         cluster.WaitUntil(() => _snapshotIds.Count == 1);
+        if (doesAnotherFail)
+        {
+            cluster.Crash("follower2");
+            cluster.Wait(5);
+        }
 
         cluster.Write("leader", count: 150);
         cluster.Wait(80);

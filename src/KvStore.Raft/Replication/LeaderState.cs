@@ -173,12 +173,16 @@ internal sealed class LeaderState(
     public void RequestHeartbeat() => _nextHeartbeatAt = TimeSpans.Min(_nextHeartbeatAt, state.Now);
 
     /// <summary>Counts the voting followers on which an entry is persisted and visible.</summary>
-    public int CountAcknowledgements(long index)
+    /// <param name="heardAfter">If not null, only those count that have sent a message since this time.</param>
+    public int CountAcknowledgements(long index, TimeSpan? heardAfter = null)
     {
         var count = 0;
         foreach (var follower in _followers)
         {
-            count += follower.Peer.Role.IsVoting && follower.Visible.Contains(index) ? 1 : 0;
+            if (heardAfter is null || follower.Peer.LastContactAt > heardAfter)
+            {
+                count += follower.Peer.Role.IsVoting && follower.Visible.Contains(index) ? 1 : 0;
+            }
         }
 
         return count;

@@ -40,6 +40,7 @@ internal sealed class ProgressTracker(
         var index = state.CommitIndex;
         var writeQuorum = state.Settings?.WriteQuorum ?? 0;
         var waitsForOnlyFollower = state.Quorum.VoterCount == 2 && writeQuorum > 0;
+        var heardAfter = state.Now - state.Timeouts.Inactivity; // One that merely reconnects still counts towards W.
         foreach (var follower in leader.Followers)
         {
             // Even a learner's snapshot counts, because it may replace a lost voter.
@@ -50,7 +51,7 @@ internal sealed class ProgressTracker(
             {
                 index = Math.Min(index, follower.MatchIndex);
             }
-            else if (snapshotIndex > 0 && leader.CountAcknowledgements(snapshotIndex) < writeQuorum)
+            else if (snapshotIndex > 0 && leader.CountAcknowledgements(snapshotIndex, heardAfter) < writeQuorum)
             {
                 index = Math.Min(index, snapshotIndex);
             }

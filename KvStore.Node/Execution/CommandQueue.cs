@@ -117,17 +117,8 @@ internal sealed class CommandQueue(
 
     /// <summary>Returns how much longer the next batch should wait for more commands; zero to propose it now.</summary>
     /// <param name="offloadedCount">The commands on worker threads, which a batch does not wait for.</param>
-    /// <param name="mayDelay">False if the commands wait for something else, or others are due.</param>
-    public TimeSpan GetBatchDelay(int offloadedCount, bool mayDelay = true)
-    {
-        if (mayDelay)
-        {
-            return _groupCommit.GetDelay(QueuedCount, InFlightCount - offloadedCount, clock.Elapsed);
-        }
-
-        _groupCommit.CancelDelay();
-        return TimeSpan.Zero;
-    }
+    public TimeSpan GetBatchDelay(int offloadedCount) =>
+        _groupCommit.GetDelay(QueuedCount, InFlightCount - offloadedCount, clock.Elapsed);
 
     /// <summary>Removes the oldest command that does not change the settings; null if there is none.</summary>
     public PendingCommand? Dequeue() => Dequeue(_queue);
@@ -164,6 +155,7 @@ internal sealed class CommandQueue(
     {
         if (queue.TryDequeue(out var command))
         {
+            _groupCommit.CancelDelay();
             Interlocked.Decrement(ref _queuedCount);
             Interlocked.Add(ref _queuedBytes, -GetQueuedBytes(command));
         }

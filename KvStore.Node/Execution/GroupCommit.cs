@@ -65,11 +65,14 @@ internal sealed class GroupCommit
         return TimeSpan.Zero;
     }
 
-    /// <summary>Ends a delay, because the loop takes the queued writes without asking <see cref="GetDelay"/>.</summary>
+    /// <summary>Ends the delay, if there is one, because the loop takes the queued writes anyway.</summary>
     public void CancelDelay()
     {
-        _isDelaying = false;
-        Volatile.Write(ref _wakeThreshold, 0);
+        if (_isDelaying)
+        {
+            _isDelaying = false;
+            Volatile.Write(ref _wakeThreshold, 0);
+        }
     }
 
     /// <summary>Plans a new batch, once its first write is queued.</summary>

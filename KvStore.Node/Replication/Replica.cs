@@ -64,6 +64,7 @@ internal sealed class Replica
         Commands = new CommandQueue(options.Limits, store.State.LogTail, Clock, time, threads);
         var runner = new CommandRunner(Clock, threads, options.MaxCommandTime);
         Pacer = new BackgroundPacer(time);
+        store.ObserveLoad(() => Pacer.IsBusy);
         Executor = new CommandExecutor(store.State.LogTail, Commands, runner, Pacer, Clock, log);
         Expiration = new ExpirationSweeper(store, Executor, Clock);
         _writes = new PendingWrites(Raft, Commands, Statistics);
@@ -336,7 +337,7 @@ internal sealed class Replica
 
         var mayDelayBatch =
             _scheduler.QueueWait == WaitReason.None && !_admission.HasApplyBacklog && _admission.NextTimer is null;
-        var batchDelay = Commands.GetBatchDelay(Executor.OffloadedCount, mayDelayBatch);
+        var batchDelay = mayDelayBatch ? Commands.GetBatchDelay(Executor.OffloadedCount) : TimeSpan.Zero;
         var wasTransferring = Raft.IsTransferringLeadership;
         var queueWait = _admission.GetQueueWait(isCollecting: batchDelay > TimeSpan.Zero);
         var mayPropose = queueWait == WaitReason.None;

@@ -52,6 +52,29 @@ public sealed class CommandExecutorTests : IDisposable
     }
 
     [Fact]
+    public void A_lone_write_wakes_the_loop_after_a_delayed_batch_was_taken_early()
+    {
+        var time = new ManualTimestamps();
+        var queue = new CommandQueue(new RaftLimits(), _store.State.LogTail, new(time), time, _threads);
+        for (var i = 0; i < 50; i++)
+        {
+            queue.OnSubmitted(); // These writers are expected back.
+        }
+
+        for (var i = 0; i < 2; i++)
+        {
+            time.Advance(TimeSpan.FromMilliseconds(5));
+            queue.Enqueue(new PendingCommand([], arrivedAt: 1));
+            Assert.Equal(i > 0, queue.GetBatchDelay(offloadedCount: 0) > TimeSpan.Zero);
+            queue.Dequeue();
+        }
+
+        queue.Enqueue(new PendingCommand([], arrivedAt: 1));
+
+        Assert.Equal(3, _threads.WakeCount);
+    }
+
+    [Fact]
     public async Task A_command_within_the_step_budget_runs_inline()
     {
         await _executor.SubmitAsync(new PendingCommand([], arrivedAt: 1)
@@ -285,6 +308,8 @@ public sealed class CommandExecutorTests : IDisposable
     {
         public List<ExecutionMode> Workers { get; } = [];
 
+        public int WakeCount { get; private set; }
+
         public Task RunOnWorkerAsync(Action work, bool isLongRunning)
         {
             Workers.Add(isLongRunning ? ExecutionMode.Dedicated : ExecutionMode.ThreadPool);
@@ -294,9 +319,7 @@ public sealed class CommandExecutorTests : IDisposable
 
         public void Dispatch(IThreadPoolWorkItem work) => work.Execute();
 
-        public void Wake()
-        {
-        }
+        public void Wake() => WakeCount++;
 
         public void DispatchCompletions(CompletionBatch completions) => throw new NotSupportedException();
     }

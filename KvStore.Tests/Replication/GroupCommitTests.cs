@@ -10,23 +10,6 @@ public sealed class GroupCommitTests
     private TimeSpan _now;
 
     [Fact]
-    public void A_lone_write_wakes_the_loop_after_a_delayed_batch_was_taken_early()
-    {
-        for (var i = 0; i < 100; i++)
-        {
-            PlanTarget(inFlight: 50, afterMs: 5);
-            _groupCommit.RecordBatch(50, _now);
-        }
-
-        Assert.True(_groupCommit.GetDelay(queued: 1, inFlight: 50, _now) > TimeSpan.Zero);
-        Assert.False(_groupCommit.ShouldWakeLoop(queued: 1));
-
-        _groupCommit.CancelDelay();
-
-        Assert.True(_groupCommit.ShouldWakeLoop(queued: 1));
-    }
-
-    [Fact]
     public void A_single_writer_never_waits()
     {
         for (var i = 0; i < 100; i++)

@@ -284,6 +284,9 @@ public sealed class NodeStore : IDisposable
     /// <inheritdoc cref="IStorageEngine.SetShortOfSpace"/>
     public void SetShortOfSpace(bool isNearQuota, bool isDiskLow) => _engine.SetShortOfSpace(isNearQuota, isDiskLow);
 
+    /// <inheritdoc cref="IStorageEngine.ObserveLoad"/>
+    public void ObserveLoad(Func<bool> isBusy) => _engine.ObserveLoad(isBusy);
+
     /// <inheritdoc cref="IStorageEngine.ListFiles"/>
     public IReadOnlyList<LiveFile> ListFiles(bool persistMemtables) => _engine.ListFiles(persistMemtables);
 

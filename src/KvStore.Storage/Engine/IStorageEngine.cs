@@ -45,6 +45,11 @@ internal interface IStorageEngine : IStorageReader
     {
     }
 
+    /// <summary>Lets the engine ask, on any thread, whether compactions should rest for the clients' sake.</summary>
+    void ObserveLoad(Func<bool> isBusy)
+    {
+    }
+
     /// <summary>Sets whether nobody reads the state machine, so that the engine may put compactions off.</summary>
     /// <remarks>Thread-safe.</remarks>
     void SetUnread(bool isUnread)

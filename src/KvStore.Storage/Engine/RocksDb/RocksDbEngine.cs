@@ -157,6 +157,8 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         _reclaimer?.IsDiskLow = isDiskLow;
     }
 
+    public void ObserveLoad(Func<bool> isBusy) => _reclaimer?.IsBusy = isBusy;
+
     public void SetUnread(bool isUnread) => _tuner.IsUnread = isUnread;
 
     public IReadOnlyList<LiveFile> ListFiles(bool persistMemtables) => _database.ListFiles(persistMemtables);

@@ -18,6 +18,9 @@ internal sealed class SpaceReclaimer : IDisposable
     /// <summary>Whether that is because of the disk. Dead blobs do not count toward the quota.</summary>
     public volatile bool IsDiskLow;
 
+    /// <summary>Returns whether clients keep the node busy.</summary>
+    public volatile Func<bool> IsBusy = static () => false;
+
     // A deleted range of this size is compacted on its own, however large the rest of the database is.
     private const long LargeRangeBytes = 64 << 20;
 
@@ -29,7 +32,7 @@ internal sealed class SpaceReclaimer : IDisposable
     private const int SampledRows = 4;
     private const int SstBytesPerBlob = 24;
 
-    // While writes continue, compactions take at most 5 % of the time.
+    // While the node is busy, compactions take at most 5 % of the time.
     private const int RestFactor = 20;
 
     // The next four divide the budget (see DiskUsage.GetBudgetBytes), so that a small volume gets smaller thresholds.
@@ -135,7 +138,7 @@ internal sealed class SpaceReclaimer : IDisposable
         // A deleted key counts in both of the first two estimates.
         var garbageBytes = Math.Max(garbage.ReplacedBytes, garbage.TombstoneBytes ?? 0) + garbage.RangeBytes;
         var isDue = garbage.Policy.Check(fileBytes, garbageBytes, applied, isShortOfSpace);
-        var isResting = isInBurst && !isShortOfSpace && Environment.TickCount64 < _restEndsAtMs;
+        var isResting = IsBusy() && !isShortOfSpace && Environment.TickCount64 < _restEndsAtMs;
         var rewrittenBytes = (long)(size.SstBytes * (1 - ((double)garbageBytes / Math.Max(1, fileBytes))));
         if ((isDue || garbage.LargeRanges.Count > 0) && !isResting && HasSpaceToRewrite(rewrittenBytes))
         {

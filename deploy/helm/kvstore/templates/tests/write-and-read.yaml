@@ -23,6 +23,10 @@ spec:
         - {{ include "kvstore.primaryName" . }}.{{ .Release.Namespace }}.svc:6390
         - {{ include "kvstore.fullname" . }}-read.{{ .Release.Namespace }}.svc:6379
         - {{ include "kvstore.primaryName" . }}.{{ .Release.Namespace }}.svc:6391
+        {{- /* Your own certificate may lack the name of the reader Service. */}}
+        {{- if not .Values.tls.existingSecret }}
+        - {{ include "kvstore.fullname" . }}-reader.{{ .Release.Namespace }}.svc:6391
+        {{- end }}
       env: {{- include "kvstore.env" . | nindent 8 }}
       resources: {{- include "kvstore.toolResources" . | nindent 8 }}
       volumeMounts: {{- include "kvstore.volumeMounts" . | nindent 8 }}

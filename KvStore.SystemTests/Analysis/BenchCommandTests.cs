@@ -107,6 +107,17 @@ public sealed partial class BenchCommandTests : IDisposable
     }
 
     [Fact]
+    public async Task Background_work_is_timed_and_fails_no_write()
+    {
+        var (console, writer) = RecordedConsole.Create();
+        var settings = new BenchSettings { Background = true, Keys = 10_000, Rounds = 1, Seconds = 1 };
+
+        await new BenchCommand(console).RunAsync(settings, CancellationToken.None);
+
+        Assert.Equal(2, writer.ToString().AsSpan().Count("│ p99 of writes during a"));
+    }
+
+    [Fact]
     public async Task Slow_shared_storage_causes_no_election_and_no_error()
     {
         var (console, writer) = RecordedConsole.Create();

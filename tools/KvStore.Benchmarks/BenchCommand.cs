@@ -41,7 +41,14 @@ internal sealed class BenchCommand(IAnsiConsole console)
 
         if (settings.Move)
         {
-            await new MoveBenchmark(console, settings).RunAsync(cancellationToken);
+            using var pair = new ShardPair(settings, AppContext.BaseDirectory);
+            await new MoveBenchmark(console, settings, pair).RunAsync(cancellationToken);
+            return 0;
+        }
+
+        if (settings.Background)
+        {
+            await new BackgroundBenchmark(console, settings).RunAsync(cancellationToken);
             return 0;
         }
 

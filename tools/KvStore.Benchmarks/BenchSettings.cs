@@ -35,6 +35,8 @@ internal sealed record BenchSettings : IToolSettings
 
     public bool Move { get; init; }
 
+    public bool Background { get; init; }
+
     public bool SlowDisk { get; init; }
 
     public bool Failover { get; init; }
@@ -48,19 +50,21 @@ internal sealed record BenchSettings : IToolSettings
     public int[] Connections
     {
         get => _connections
-            ?? (Workloads || Eviction || Shards || Readers ? [50] : LargeData || Move ? [4] : [1, 50, 200]);
+            ?? (Workloads || Eviction || Shards || Readers || Background ? [50]
+                : LargeData || Move ? [4] : [1, 50, 200]);
         init => _connections = value;
     }
 
     public double Seconds
     {
-        get => _seconds ?? (Workloads ? 1 : Eviction ? 20 : SlowDisk ? 30 : Failover ? 3 : 5);
+        get => _seconds ?? (Workloads ? 1 : Eviction ? 20 : SlowDisk ? 30 : Failover ? 3 : Background ? 10 : 5);
         init => _seconds = value;
     }
 
     public int Rounds
     {
-        get => _rounds ?? (Workloads || LargeData || Eviction || Shards || Readers ? 3 : Failover ? 20 : 5);
+        get => _rounds ?? (Workloads || LargeData || Eviction || Shards || Readers || Background ? 3
+            : Failover ? 20 : 5);
         init => _rounds = value;
     }
 
@@ -68,19 +72,19 @@ internal sealed record BenchSettings : IToolSettings
     {
         get => _keys ?? (LargeData ? 6_000_000
             : Move || SlowDisk ? 2_000_000
-            : NewMember || Distance ? 1_000_000 : Workloads || Eviction ? 200_000 : 10_000);
+            : NewMember || Distance ? 1_000_000 : Workloads || Eviction || Background ? 200_000 : 10_000);
         init => _keys = value;
     }
 
     public int ValueBytes
     {
-        get => _valueBytes ?? (LargeData || Move || SlowDisk ? 500 : 100);
+        get => _valueBytes ?? (LargeData || Move || SlowDisk || Background ? 500 : 100);
         init => _valueBytes = value;
     }
 
     public int Followers
     {
-        get => _followers ?? (LargeData || Eviction || Shards || Move || SlowDisk || Failover ? 2 : 5);
+        get => _followers ?? (LargeData || Eviction || Shards || Move || SlowDisk || Failover || Background ? 2 : 5);
         init => _followers = value;
     }
 
@@ -146,6 +150,12 @@ internal sealed record BenchSettings : IToolSettings
             + "of 500 bytes, and 4 connections and 2 followers for each shard.",
             (settings, value) => settings with { Move = value })
         .Add<bool>(
+            "--background",
+            "Measure how long a backup and a move take beside few clients, and what they cost many, alongside any "
+            + "--baseline. Defaults: 200000 keys of 500 bytes, 50 connections, 2 followers for each of two shards, and "
+            + $"3 rounds of 10 seconds of each of the --rows {string.Join(',', BackgroundBenchmark.Rows)}.",
+            (settings, value) => settings with { Background = value })
+        .Add<bool>(
             "--slow-disk",
             "Delay the nodes' fsyncs, and measure what a client notices and how often the leader changes. Needs Linux "
             + "and cc. Defaults: 2 followers, and 30 seconds for each of the --rows "
@@ -208,7 +218,8 @@ internal sealed record BenchSettings : IToolSettings
             "--rows NAMES",
             "With --workloads: the workloads to run, such as get,zrank,ycsb-a. With --large-data: the data sets, such "
             + "as strings,hashes. With --eviction: hit-rates,writes. With --shards: set,hset,bullmq. With "
-            + "--readers or --distance: the measurements. With --slow-disk or --failover: the faults. Default: all.",
+            + "--readers, --distance or --background: the measurements. With --slow-disk or --failover: the faults. "
+            + "Default: all.",
             (settings, value) => settings with { Rows = value })
         .Add<string>(
             "--systems NAMES",
@@ -217,8 +228,8 @@ internal sealed record BenchSettings : IToolSettings
             (settings, value) => settings with { Systems = value })
         .Add<string>(
             "--baseline DIRECTORY",
-            "With --workloads, --large-data, --slow-disk, --failover or --distance: also compare with the build of "
-            + "KvStore.Node in this directory.",
+            "With --workloads, --large-data, --slow-disk, --failover, --distance or --background: also compare with "
+            + "the build of KvStore.Node in this directory.",
             (settings, value) => settings with { Baseline = value })
         .Add<string>(
             "--node-modules DIRECTORY",
@@ -279,6 +290,7 @@ internal sealed record BenchSettings : IToolSettings
             && !Directory.Exists(Path.Combine(path, "bullmq")) =>
             "--node-modules must be a directory that contains bullmq. Create it with: npm install bullmq ioredis",
         { Workloads: false } when Direct || WaitAof => "--direct and --waitaof need --workloads.",
+        { Background: true } => FindBackgroundError(),
         { Distance: true } => FindDistanceError(),
         { Readers: true } => FindReadersError(),
         { Failover: true } => FindFailoverError(),
@@ -303,6 +315,16 @@ internal sealed record BenchSettings : IToolSettings
         names?.Split(',').Except(knownNames).FirstOrDefault() is { } name
             ? $"{option} contains '{name}', which is not one of {string.Join(',', knownNames)}."
             : null;
+
+    private string? FindBackgroundError() => this switch
+    {
+        _ when Workloads || LargeData || Eviction || NewMember || Shards || Move || Reads || CatchUp || SlowDisk
+            || Failover || Readers || Distance || Connections.Length > 1
+            || (Plot ?? Systems ?? NodeModules) is not null || (CacheSizeMb ?? _cpuPercent) is not null =>
+            "--background takes only --rows, --rounds, --seconds, --keys, --value-bytes, --followers, --baseline and "
+            + "one --connections.",
+        _ => FindUnknownName("--rows", Rows, BackgroundBenchmark.Rows),
+    };
 
     private string? FindDistanceError() => this switch
     {

@@ -1,0 +1,134 @@
+using KvStore.Analysis.Common;
+using KvStore.Benchmarks.Stores;
+using Spectre.Console;
+
+namespace KvStore.Benchmarks;
+
+/// <summary>
+/// <c>--background</c>: times a backup and a move while the clients leave room for them, and measures the clients'
+/// latency when they leave none. Each round of each build gets new shards.
+/// </summary>
+internal sealed class BackgroundBenchmark(IAnsiConsole console, BenchSettings settings)
+{
+    public static readonly string[] Rows = [Backup, Move];
+
+    private const string Backup = "backup";
+    private const string Move = "move";
+    private const int ClientShard = 1;
+
+    private static readonly TimeSpan LightInterval = TimeSpan.FromMilliseconds(100);
+
+    private readonly List<(string Name, string Build, double Value)> _samples = [];
+
+    /// <summary>Runs the benchmark, and prints its results.</summary>
+    /// <exception cref="AnalysisException">A request failed, or a node has exited.</exception>
+    public async Task RunAsync(CancellationToken cancellationToken)
+    {
+        string[] builds = [.. new[] { AppContext.BaseDirectory, settings.Baseline }.OfType<string>()];
+        foreach (var row in Rows.Where(settings.IsSelected))
+        {
+            for (var round = 0; round < settings.Rounds; round++)
+            {
+                foreach (var build in round % 2 == 0 ? builds : Enumerable.Reverse(builds))
+                {
+                    await (row == Backup ? BackUpAsync(build, cancellationToken) : MoveAsync(build, cancellationToken));
+                }
+            }
+        }
+
+        var table = new Table().Border(TableBorder.Rounded).Title("Medians of the rounds");
+        table.AddColumns(settings.Baseline is null ? ["", "this build"] : ["", "this build", "baseline", "ratio"]);
+        foreach (var row in _samples.GroupBy(sample => sample.Name))
+        {
+            var values = row.ToLookup(sample => sample.Build, sample => sample.Value);
+            var medians = Array.ConvertAll(builds, build => SampleStatistics.Compute(values[build]).Median);
+            string[] ratio = medians is [var own, var baseline] ? [$"{own / baseline:0.00}"] : [];
+            table.AddRow([row.Key, .. medians.Select(median => $"{median:0.0}"), .. ratio]);
+        }
+
+        console.Write(table);
+    }
+
+    private async Task BackUpAsync(string build, CancellationToken cancellationToken)
+    {
+        var backups = Directory.CreateTempSubdirectory("kvstore-backups-");
+        try
+        {
+            using var pair = new ShardPair(settings, build);
+            await pair.StartAsync(cancellationToken, ("BACKUP_URL", backups.FullName));
+            pair.Load(cancellationToken);
+            await pair.SettleAsync(cancellationToken);
+            var watch = Stopwatch.StartNew();
+            await BackUpOnceAsync(cancellationToken);
+            Record("backup of an idle shard, s", build, watch.Elapsed.TotalSeconds);
+            var p99Ms = await MeasureFullLoadAsync(pair, BackUpOnceAsync, cancellationToken);
+            Record("p99 of writes during a backup, ms", build, p99Ms);
+
+            Task BackUpOnceAsync(CancellationToken token) =>
+                pair.Nodes.CreateBackupAsync(pair.GetUrl(ClientShard), token);
+        }
+        finally
+        {
+            backups.Delete(recursive: true);
+        }
+    }
+
+    private async Task MoveAsync(string build, CancellationToken cancellationToken)
+    {
+        using var pair = new ShardPair(settings, build);
+        await pair.StartAsync(cancellationToken);
+        pair.Load(cancellationToken);
+        await pair.SettleAsync(cancellationToken);
+        var moving = pair.MoveAsync(ShardPair.LoadedSlots, cancellationToken);
+        await pair.WriteAsync(ClientShard, connections: 1, moving, cancellationToken, LightInterval);
+        Record("move beside 10 writes per second, s", build, (await moving).TotalSeconds);
+        await pair.WaitForDeletionAsync(cancellationToken);
+        await pair.SettleAsync(cancellationToken);
+        var p99Ms = await MeasureFullLoadAsync(pair, MoveOnceAsync, cancellationToken);
+        Record("p99 of writes during a move, ms", build, p99Ms);
+
+        async Task MoveOnceAsync(CancellationToken token)
+        {
+            await pair.MoveAsync(ShardPair.LoadedSlots, token);
+            await pair.WaitForDeletionAsync(token);
+        }
+    }
+
+    // Returns the clients' p99 in milliseconds. The work is repeated if it ends before the measurement does.
+    private async Task<double> MeasureFullLoadAsync(
+        ShardPair pair, Func<CancellationToken, Task> work, CancellationToken cancellationToken)
+    {
+        var duration = TimeSpan.FromSeconds(settings.Seconds);
+        await WriteAsync(Task.Delay(duration, cancellationToken)); // A warm-up.
+        using var end = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        end.CancelAfter(duration);
+        var working = RepeatAsync(end.Token);
+        var clients = await WriteAsync(working);
+        await working;
+        return clients.FirstError is { } error ? throw new AnalysisException(error) : clients.P99Ms;
+
+        Task<Measurement> WriteAsync(Task until) =>
+            pair.WriteAsync(ClientShard, settings.Connections[0], until, cancellationToken);
+
+        async Task RepeatAsync(CancellationToken token)
+        {
+            try
+            {
+                while (true)
+                {
+                    await work(token);
+                }
+            }
+            catch (OperationCanceledException) when (token.IsCancellationRequested)
+            {
+                // The measurement is over.
+            }
+        }
+    }
+
+    private void Record(string name, string build, double value)
+    {
+        _samples.Add((name, build, value));
+        console.WriteLine($"{(build == settings.Baseline ? "baseline" : "this build")}: {name}: {value:0.0}");
+    }
+}

@@ -49,6 +49,14 @@ internal sealed class BackgroundBenchmark(IAnsiConsole console, BenchSettings se
         console.Write(table);
     }
 
+    private static void ThrowIfFailed(Measurement clients)
+    {
+        if (clients.FirstError is { } error)
+        {
+            throw new AnalysisException($"{clients.Errors} writes have failed. First error: {error}");
+        }
+    }
+
     private async Task BackUpAsync(string build, CancellationToken cancellationToken)
     {
         var backups = Directory.CreateTempSubdirectory("kvstore-backups-");
@@ -61,8 +69,7 @@ internal sealed class BackgroundBenchmark(IAnsiConsole console, BenchSettings se
             var watch = Stopwatch.StartNew();
             await BackUpOnceAsync(cancellationToken);
             Record("backup of an idle shard, s", build, watch.Elapsed.TotalSeconds);
-            var p99Ms = await MeasureFullLoadAsync(pair, BackUpOnceAsync, cancellationToken);
-            Record("p99 of writes during a backup, ms", build, p99Ms);
+            await MeasureFullLoadAsync(pair, build, "a backup", BackUpOnceAsync, cancellationToken);
 
             Task BackUpOnceAsync(CancellationToken token) =>
                 pair.Nodes.CreateBackupAsync(pair.GetUrl(ClientShard), token);
@@ -80,12 +87,11 @@ internal sealed class BackgroundBenchmark(IAnsiConsole console, BenchSettings se
         pair.Load(cancellationToken);
         await pair.SettleAsync(cancellationToken);
         var moving = pair.MoveAsync(ShardPair.LoadedSlots, cancellationToken);
-        await pair.WriteAsync(ClientShard, connections: 1, moving, cancellationToken, LightInterval);
+        ThrowIfFailed(await pair.WriteAsync(ClientShard, connections: 1, moving, cancellationToken, LightInterval));
         Record("move beside 10 writes per second, s", build, (await moving).TotalSeconds);
         await pair.WaitForDeletionAsync(cancellationToken);
         await pair.SettleAsync(cancellationToken);
-        var p99Ms = await MeasureFullLoadAsync(pair, MoveOnceAsync, cancellationToken);
-        Record("p99 of writes during a move, ms", build, p99Ms);
+        await MeasureFullLoadAsync(pair, build, "a move", MoveOnceAsync, cancellationToken);
 
         async Task MoveOnceAsync(CancellationToken token)
         {
@@ -94,21 +100,29 @@ internal sealed class BackgroundBenchmark(IAnsiConsole console, BenchSettings se
         }
     }
 
-    // Returns the clients' p99 in milliseconds. The work is repeated if it ends before the measurement does.
-    private async Task<double> MeasureFullLoadAsync(
-        ShardPair pair, Func<CancellationToken, Task> work, CancellationToken cancellationToken)
+    // The work is repeated if it ends before the measurement does.
+    private async Task MeasureFullLoadAsync(
+        ShardPair pair,
+        string build,
+        string name,
+        Func<CancellationToken, Task> work,
+        CancellationToken cancellationToken)
     {
         var duration = TimeSpan.FromSeconds(settings.Seconds);
-        await WriteAsync(Task.Delay(duration, cancellationToken)); // A warm-up.
+        await MeasureP99Async(Task.Delay(duration, cancellationToken)); // A warm-up.
+        var beforeMs = await MeasureP99Async(Task.Delay(duration, cancellationToken));
+        Record($"p99 of writes before {name}, ms", build, beforeMs);
         using var end = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         end.CancelAfter(duration);
-        var working = RepeatAsync(end.Token);
-        var clients = await WriteAsync(working);
-        await working;
-        return clients.FirstError is { } error ? throw new AnalysisException(error) : clients.P99Ms;
+        Record($"p99 of writes during {name}, ms", build, await MeasureP99Async(RepeatAsync(end.Token)));
 
-        Task<Measurement> WriteAsync(Task until) =>
-            pair.WriteAsync(ClientShard, settings.Connections[0], until, cancellationToken);
+        async Task<double> MeasureP99Async(Task until)
+        {
+            var clients = await pair.WriteAsync(ClientShard, settings.Connections[0], until, cancellationToken);
+            await until;
+            ThrowIfFailed(clients);
+            return clients.P99Ms;
+        }
 
         async Task RepeatAsync(CancellationToken token)
         {

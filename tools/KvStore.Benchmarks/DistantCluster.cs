@@ -23,7 +23,7 @@ internal sealed class DistantCluster : IDisposable
         _voterRoundTrip = voterRoundTrip;
         Store = new KvStoreCluster(maxDelayMs: 0, followers: 2)
         {
-            BuildDirectory = Path.GetFullPath(build ?? AppContext.BaseDirectory),
+            BuildDirectory = build ?? AppContext.BaseDirectory,
             GetPeerEndPoint = (node, isSpare) => GetLink(node, isSpare).EndPoint,
         };
     }

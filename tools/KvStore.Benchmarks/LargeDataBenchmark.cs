@@ -21,7 +21,7 @@ internal sealed class LargeDataBenchmark(IAnsiConsole console, BenchSettings set
         List<NodeBuild> builds = [new("KvStore", AppContext.BaseDirectory)];
         if (settings.Baseline is not null)
         {
-            builds.Add(new NodeBuild("Baseline", Path.GetFullPath(settings.Baseline)));
+            builds.Add(new NodeBuild("Baseline", settings.Baseline));
         }
 
         foreach (var data in settings.GetDataSets().Where(data => settings.IsSelected(data.Id)))

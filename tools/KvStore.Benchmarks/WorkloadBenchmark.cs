@@ -78,7 +78,7 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
         {
             var baseline = new KvStoreCluster(maxDelayMs: 0, settings.Followers, "Baseline")
             {
-                BuildDirectory = Path.GetFullPath(settings.Baseline),
+                BuildDirectory = settings.Baseline,
                 CacheSizeMb = settings.CacheSizeMb,
             };
             yield return new(SystemRole.Baseline, new KvStoreProxy(baseline));

@@ -24,7 +24,7 @@ public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string nam
     };
 
     /// <summary>The full path of the node's directory. By default, the node is the one built with this tool.</summary>
-    public string BuildDirectory { get; init; } = AppContext.BaseDirectory;
+    public string BuildDirectory { get; init => field = Path.GetFullPath(value); } = AppContext.BaseDirectory;
 
     /// <summary>The size of each node's cache, or null for the node's default.</summary>
     public int? CacheSizeMb { get; init; }

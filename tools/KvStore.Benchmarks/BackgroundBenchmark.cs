@@ -87,8 +87,9 @@ internal sealed class BackgroundBenchmark(IAnsiConsole console, BenchSettings se
         pair.Load(cancellationToken);
         await pair.SettleAsync(cancellationToken);
         var moving = pair.MoveAsync(ShardPair.LoadedSlots, cancellationToken);
-        ThrowIfFailed(await pair.WriteAsync(ClientShard, connections: 1, moving, cancellationToken, LightInterval));
+        var clients = await pair.WriteAsync(ClientShard, connections: 1, moving, cancellationToken, LightInterval);
         Record("move beside 10 writes per second, s", build, (await moving).TotalSeconds);
+        ThrowIfFailed(clients);
         await pair.WaitForDeletionAsync(cancellationToken);
         await pair.SettleAsync(cancellationToken);
         await MeasureFullLoadAsync(pair, build, "a move", MoveOnceAsync, cancellationToken);

@@ -1,5 +1,4 @@
 using KvStore.Analysis.Common;
-using KvStore.Benchmarks.Stores;
 using Spectre.Console;
 
 namespace KvStore.Benchmarks;

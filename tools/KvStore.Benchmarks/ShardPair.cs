@@ -1,7 +1,8 @@
 using KvStore.Analysis.Common;
+using KvStore.Benchmarks.Stores;
 using KvStore.Client;
 
-namespace KvStore.Benchmarks.Stores;
+namespace KvStore.Benchmarks;
 
 /// <summary>Two shards with a proxy each, between which the loaded keys move. The second has them first.</summary>
 /// <param name="build">The directory of the node's program.</param>

@@ -53,21 +53,28 @@ internal static class Eventually
         Func<Task<T>> observe, Func<T, bool> isExpected, Func<T, string> describe, string description)
     {
         using var deadline = new CancellationTokenSource(Deadline);
-        while (true)
+        var observed = await observe();
+        while (!isExpected(observed))
         {
-            var observed = await observe();
-            if (isExpected(observed))
-            {
-                return observed;
-            }
-
             if (deadline.IsCancellationRequested)
             {
-                throw new TimeoutException($"Timed out waiting for {description}. Last observed: {describe(observed)}");
+                throw new TimeoutException(DescribeTimeout());
             }
 
             await Task.Delay(PollInterval);
+            try
+            {
+                observed = await observe();
+            }
+            catch (OperationCanceledException e)
+            {
+                throw new TimeoutException(DescribeTimeout(), e); // A client's own deadline has come first.
+            }
         }
+
+        return observed;
+
+        string DescribeTimeout() => $"Timed out waiting for {description}. Last observed: {describe(observed)}";
     }
 
     private static bool IsClientError(Exception? e) =>

@@ -49,6 +49,12 @@ internal record ReplicaOptions : RaftOptions
     public TimeSpan MinIndexingTime { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
+    /// Whether a slow or hung disk costs a leader its role (Rule 13). False only for the nodes that tests run in one
+    /// process, whose fsyncs mostly wait for a processor.
+    /// </summary>
+    public bool ReplacesSlowLeader { get; init; } = true;
+
+    /// <summary>
     /// <c>COMMAND_TIMEOUT_MS</c>: how long a command or a script may run on a dedicated thread. A higher value lets a
     /// few commands keep all other large ones waiting for longer; a lower one fails large reads from a slow disk.
     /// </summary>

@@ -57,7 +57,7 @@ internal sealed class CommandExecutor(
         }
         else if (command.HasClient)
         {
-            pacer.OnWrites(count: 1, command.RequestBytes);
+            pacer.OnWrites(count: 1, bytes: 0); // The loop counts what it writes.
         }
 
         // A node that does not index its entries is a follower, whose loop refuses the command without running it.

@@ -232,6 +232,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     }
 
     /// <summary>Records that the command has passed validation, but has to wait, and be validated again.</summary>
+    /// <remarks>A large result is dropped, because nothing bounds the memory of held commands.</remarks>
     public void OnHeld()
     {
         ConflictCount = 0;

@@ -85,7 +85,7 @@ internal sealed class Replica
         _admission = new WriteAdmission(
             options, store, Raft, Commands, _scheduler, largeWrites, _reads, Fences, Policies, Evictor, Clock);
         _proposer = new Proposer(
-            options, Raft, Commands, _scheduler, Executor, appender, _reads, _admission, largeWrites, Clock);
+            options, Raft, Commands, _scheduler, Executor, appender, _reads, _admission, largeWrites, Pacer, Clock);
         Comparison = new StateComparison(
             options, store, Raft, Clock, Pacer, network, _inbox.RunOnWorker, health, Alarms, log);
         Membership = new MembershipPublisher(options.NodeId, Raft, network);
@@ -404,6 +404,7 @@ internal sealed class Replica
     {
         _inbox.RunPostedActions(this);
         _inbox.DiscardMessages();
+        Pacer.Sample();
         _proposer.CheckExclusiveExecution();
         _proposer.ProposePending(); // Rejects the commands.
         ReadIndexes.SendRequests();

@@ -20,7 +20,7 @@ internal sealed class BackgroundPacer(TimeProvider time)
 
     private readonly long[] _restsUntil = new long[Enum.GetValues<BackgroundWork>().Length];
     private long _sampledAt = time.GetTimestamp();
-    private long _count; // Since the last sample. An increment that a race loses does not matter.
+    private long _count; // Since the last sample. A race can lose an increment or a reset, for one sample.
 
     /// <summary>How much the clients ask of this node, from 0 to 1.</summary>
     public double Load { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
@@ -71,7 +71,7 @@ internal sealed class BackgroundPacer(TimeProvider time)
         _ => 32,
     };
 
-    // Under more than full load the count stops, and so its cache line is no longer passed between the processors.
+    // At five times the full load the count stops, so its cache line is no longer passed between the processors.
     private void Add(long count)
     {
         if (_count < FullLoadPerSecond)

@@ -127,7 +127,8 @@ public sealed class ExportToServerTests : IAsyncLifetime, IDisposable
         using var source = new RespClient(GetEndpoint(Source));
         var before = KeyReader.ReadChangeMark(source);
 
-        await Eventually.IsTrueAsync("the sweep", async () => await RunAsync(Source, "DBSIZE") is [":1"]);
+        var state = _source.Leader.Services.GetRequiredService<NodeStore>().State;
+        await Eventually.IsTrueAsync("the sweep", () => Task.FromResult(state.CountKeys() == 1));
         Assert.Equal(before, KeyReader.ReadChangeMark(source));
 
         await RunAsync(Source, "SET first 2");
@@ -187,9 +188,33 @@ public sealed class ExportToServerTests : IAsyncLifetime, IDisposable
         (await ExportAsync("--once", "--replace")).AssertSuccess();
 
         Assert.Equal(["$3 new"], await RunAsync(Target, "FCALL f 0"));
+    }
 
-        static string Load(string name) =>
-            $"FUNCTION LOAD \"#!lua name={name}\nredis.register_function('f', function() return '{name}' end)\"";
+    [Fact]
+    public async Task The_deletion_of_a_library_is_tried_again_if_the_target_has_refused_it()
+    {
+        await RunAsync(Target, "ACL SETUSER weak on >pw ~* +@all -function|delete", Load("old"));
+        await RunAsync(Source, "SET first 1");
+        var export = ExportToAsync($"weak:pw@127.0.0.1:{Target}", "--replace");
+        await WaitForAsync(export, Target, "$1 1", "GET first");
+        await RunAsync(Source, "SET second 2"); // The copy of functions has ended before this one arrives.
+        await WaitForAsync(export, Target, "$1 2", "GET second");
+
+        await RunAsync(Target, "ACL SETUSER weak +@all");
+        await _interrupt.CancelAsync();
+
+        (await export).AssertExitCode(0);
+        Assert.Equal(["*0"], await RunAsync(Target, "FUNCTION LIST"));
+    }
+
+    [Fact]
+    public void A_combined_report_repeats_what_concerns_each_master_but_not_the_whole_target()
+    {
+        var report = new CopyReport(0, 0, [new(Database: 1, "5 keys"), new(Database: null, "a library")], [], []);
+
+        var missing = CopyReport.Combine([report, report]).Missing;
+
+        Assert.Equal(["5 keys", "a library", "5 keys"], missing.Select(item => item.Reason));
     }
 
     [Fact]
@@ -208,6 +233,9 @@ public sealed class ExportToServerTests : IAsyncLifetime, IDisposable
         Assert.Equal(["changed", "swapped"], rows.Select(row => Encoding.UTF8.GetString(row.Key.Span)));
         Assert.Equal(DatabaseCatalog.DatabaseCount, changes.UnlistedDatabases.Count());
     }
+
+    private static string Load(string name) =>
+        $"FUNCTION LOAD \"#!lua name={name}\nredis.register_function('f', function() return '{name}' end)\"";
 
     private static RedisEndpoint GetEndpoint(int port) => new(new Uri($"redis://127.0.0.1:{port}"), null);
 

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Http.Json;
+using KvStore.Node.Runtime;
 using KvStore.Node.Sharding;
 using KvStore.Storage;
 using Microsoft.AspNetCore.Builder;
@@ -120,6 +121,20 @@ public sealed class SlotMoveClientTests : SlotMoveTestBase
         await ResumeAsync(adding);
 
         Assert.Equal([true, false], throttled[..2]);
+        Assert.Equal([":3000"], await RunAsync(Target, "LLEN a"));
+    }
+
+    [Fact]
+    public async Task A_busy_target_throttles_the_copy_too()
+    {
+        var target = Target.Nodes.Leader.Services;
+        Assert.Same(target.GetRequiredService<BackgroundPacer>(), target.GetRequiredService<MoveContext>().Pacer);
+        await RunAsync(Source, $"RPUSH a {string.Join(' ', Enumerable.Repeat(new string('x', 1_000), 3_000))}");
+        OnSending = request => request.IsBusy = true;
+
+        var adding = await AddUntilAsync(response => response is { SnapshotId: not 0, IsThrottled: true });
+        await ResumeAsync(adding);
+
         Assert.Equal([":3000"], await RunAsync(Target, "LLEN a"));
     }
 

@@ -54,6 +54,7 @@ internal sealed class ShardPair(BenchSettings settings, string build) : IDisposa
             var variables = ((KvStoreCluster)shard.Store).Settings;
             variables.AddRange(
                 ("SHARD", shard.Store.Name), ("SHARDS", list), ("CLUSTER_SECRET", Nodes.Credentials!.Parameter!));
+            variables.Add(("ELECTION_TIMEOUT_MS", "6000")); // GetUrl names the first node, which must stay the leader.
             variables.AddRange(extraSettings);
             await shard.Store.StartAsync(cancellationToken);
             await shard.StartAsync(cancellationToken);

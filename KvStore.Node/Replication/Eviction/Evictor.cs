@@ -54,8 +54,8 @@ internal sealed class Evictor(
     }
 
     /// <inheritdoc cref="QuotaEviction.TryHold"/>
-    public bool TryMakeRoom(long neededBytes, TimeSpan waitTime) =>
-        _limits.Length > 0 && _quotaEviction.TryHold(_limits, neededBytes, waitTime, clock.Elapsed);
+    public bool TryMakeRoom(long neededBytes, TimeSpan waitTime, TimeSpan timeout) =>
+        _limits.Length > 0 && _quotaEviction.TryHold(_limits, neededBytes, waitTime, timeout, clock.Elapsed);
 
     /// <summary>Records that no write is held for a limit any more.</summary>
     public void ForgetWaiters() => Array.ForEach(_limits, static limit => limit.HasWaiters = false);

@@ -7,7 +7,7 @@ namespace KvStore.Node.Replication;
 /// An evicted key frees its space only with the next compaction, so evicting until the headroom returns would empty
 /// the cache. Eviction therefore goes in steps of an eighth of the keys. The next step comes when writers have replaced
 /// what the last has evicted, or when a write still does not fit after the time that a compaction needs. A step
-/// doubles for each such time that a write has waited, until nothing is left to evict.
+/// doubles for each such time that a write has waited, as long as that write can also wait for the result.
 /// </remarks>
 internal sealed class QuotaEviction(DiskQuota quota)
 {
@@ -34,7 +34,8 @@ internal sealed class QuotaEviction(DiskQuota quota)
     /// <summary>Returns whether a write that does not fit should wait for eviction, rather than be refused.</summary>
     /// <param name="neededBytes">The headroom that it needs.</param>
     /// <param name="waitTime">How long it has waited so far.</param>
-    public bool TryHold(SizeLimit[] limits, long neededBytes, TimeSpan waitTime, TimeSpan now)
+    /// <param name="timeout">How long it may wait in all.</param>
+    public bool TryHold(SizeLimit[] limits, long neededBytes, TimeSpan waitTime, TimeSpan timeout, TimeSpan now)
     {
         // A write that could never fit evicts nothing, as far as the sizes tell. They are only an upper bound, because
         // they are uncompressed, and include the keys without a TTL.
@@ -45,7 +46,8 @@ internal sealed class QuotaEviction(DiskQuota quota)
         }
 
         _lastDemandAt = now;
-        _longestWait = TimeSpan.FromTicks(Math.Max(_longestWait?.Ticks ?? 0, waitTime.Ticks));
+        var countedWait = waitTime + ReclaimTime <= timeout ? waitTime : TimeSpan.Zero;
+        _longestWait = TimeSpan.FromTicks(Math.Max(_longestWait?.Ticks ?? 0, countedWait.Ticks));
         return true;
     }
 

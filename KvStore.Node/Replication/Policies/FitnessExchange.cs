@@ -74,7 +74,7 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
         if (report is { DiskWaitMs: > 0, IsReceiverActive: true } && report.Term == _raft.Term)
         {
             raftNode.KeepAlive(peer);
-            if (from == _raft.LeaderId)
+            if (from == _raft.LeaderId && options.ReplacesSlowLeader)
             {
                 JudgeWaitingLeader(from, report.DiskWaitMs);
             }

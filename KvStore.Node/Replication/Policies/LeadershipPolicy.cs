@@ -78,7 +78,8 @@ internal sealed class LeadershipPolicy(
         Dictionary<Fitness, LeaderChange> due = [];
         foreach (var follower in followers)
         {
-            if (LeadershipRule.Compare(leader, follower, followers) is not { } change)
+            if (LeadershipRule.Compare(leader, follower, followers) is not { } change
+                || (change.Reason == LeaderChangeReason.SlowDisk && !options.ReplacesSlowLeader))
             {
                 continue;
             }

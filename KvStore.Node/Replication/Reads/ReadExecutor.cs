@@ -95,7 +95,6 @@ internal sealed class ReadExecutor(
             return ExecutionMode.ThreadPool; // Indexing takes long, and can wait for the disk.
         }
 
-        pacer.OnRead();
         ticket = BeginRead(index);
         txn.BeginAt(ticket.NowUs);
         var result = runner.Run(ref handler, txn, mode);
@@ -107,6 +106,7 @@ internal sealed class ReadExecutor(
 
         if (result.Interruption is null && IsValid(txn, ticket))
         {
+            pacer.OnRead(); // Otherwise ReadAsync counts it.
             return null;
         }
 

@@ -21,7 +21,7 @@ internal sealed class LargeWrites(
 {
     private const int UnappliedEntryOverheadBytes = 500;
 
-    // The first command has its turn. It keeps it while it is re-executed, until it is sequenced.
+    // The first command has its turn. It keeps it while it is re-executed, until it is sequenced or held.
     private readonly Queue<PendingCommand> _waiting = new();
     private FragmentedWrite? _run;
     private bool _wasRunCanceled; // For the command that has its turn.

@@ -22,6 +22,7 @@ internal sealed class Proposer(
     PendingReads reads,
     WriteAdmission admission,
     LargeWrites largeWrites,
+    BackgroundPacer pacer,
     ClusterTime clock)
 {
     // The maximum age, at validation, of the clock value that a command used. A TTL can be too short by this much.
@@ -35,7 +36,7 @@ internal sealed class Proposer(
     // Expensive commands must not keep the leader from sending heartbeats.
     private static readonly TimeSpan MaxTimePerIteration = TimeSpan.FromMilliseconds(100);
 
-    private long _lastClockReadUs; // The latest result of TIME in a command that has been logged.
+    private long _lastClockReadUs; // The latest result of TIME in a write that has been admitted.
     private long _previousLeaseEndMs; // In cluster time. It is kept after the lease has ended.
 
     /// <summary>Whether <see cref="ProposePending"/> has a command or a fragment to process.</summary>
@@ -126,7 +127,7 @@ internal sealed class Proposer(
         _ => RetriedClockToleranceMs + (long)command.RunTime.TotalMilliseconds,
     };
 
-    private static long MeasureLargeExport(Transaction? txn) =>
+    private static long MeasureLargeExport(Transaction txn) =>
         txn is { Catalog.Slots.Move: { IsExport: true } move, Entry: { DataBytes: >= MinLargeExportBytes } entry }
         && new SlotChanges(move.Slots, txn.Catalog).Concerns(entry)
             ? entry.DataBytes
@@ -151,9 +152,9 @@ internal sealed class Proposer(
                 verdict = admission.Admit(command);
             }
 
-            if (verdict is Verdict.Append)
+            if (verdict is Verdict.Append && command.Transaction is { } txn)
             {
-                LargeExportBytes += MeasureLargeExport(command.Transaction);
+                OnAdmitted(command, txn);
             }
 
             switch (verdict)
@@ -180,7 +181,7 @@ internal sealed class Proposer(
                     continue;
                 case Verdict.Wait wait:
                     scheduler.Hold(command, wait.Reason);
-                    largeWrites.EndTurn(command); // An eviction can be a large write too.
+                    largeWrites.EndTurn(command); // Other large writes go on, and an eviction can be one of them.
                     continue;
                 case Verdict.Respond response:
                     Respond(command, response);
@@ -247,10 +248,6 @@ internal sealed class Proposer(
         if (txn.Clock.LastReadUs > 0 && !command.Mode.IsPinned)
         {
             clock.AdvancePast(txn.Clock.LastReadUs);
-            if (txn.Entry is not null)
-            {
-                _lastClockReadUs = txn.Clock.LastReadUs;
-            }
         }
 
         if (txn.Entry is not null)
@@ -264,6 +261,17 @@ internal sealed class Proposer(
         }
 
         return new Verdict.Respond(new WriteResult.Unchanged(txn.ReadPosition), txn.ReadPosition.Index);
+    }
+
+    private void OnAdmitted(PendingCommand command, Transaction txn)
+    {
+        if (txn.Clock.LastReadUs > 0)
+        {
+            _lastClockReadUs = txn.Clock.LastReadUs;
+        }
+
+        LargeExportBytes += MeasureLargeExport(txn);
+        pacer.OnWrites(count: 0, bytes: command.HasClient ? txn.Entry!.DataBytes : 0);
     }
 
     // Rule 14: a result that depends on what the command read is confirmed like a linearizable read.

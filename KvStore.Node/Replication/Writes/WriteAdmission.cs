@@ -297,7 +297,7 @@ internal sealed class WriteAdmission(
     // A blocked command has a claim to the value that has woken it, which it would lose by waiting.
     private bool CanWaitForQuota(PendingCommand command) => CanAcceptWrites
         && command.BlockingKeys is null
-        && evictor.TryMakeRoom(command.NeededBytes, GetWaitTime(command))
+        && evictor.TryMakeRoom(command.NeededBytes, GetWaitTime(command), GetTimeout(command, SpaceTimeout))
         && !HasTimedOut(command, WaitReason.Quota, SpaceTimeout)
         && !commands.IsDraining;
 
@@ -314,12 +314,14 @@ internal sealed class WriteAdmission(
 
     private TimeSpan GetWaitTime(PendingCommand command) => clock.Elapsed - command.LacksSpaceSince ?? TimeSpan.Zero;
 
+    // A client that gave up must not be surprised by its write much later. One may also close its connection right
+    // after sending, however, and then gets as long as any write may take.
+    private TimeSpan GetTimeout(PendingCommand command, TimeSpan timeout) =>
+        command.ClientClosed.IsCancellationRequested && options.WriteTimeout < timeout ? options.WriteTimeout : timeout;
+
     private bool HasTimedOut(PendingCommand command, WaitReason reason, TimeSpan timeout)
     {
-        // A client that gave up must not be surprised by its write much later. One may also close its connection right
-        // after sending, however, and then gets as long as any write may take.
-        var waitTime = GetWaitTime(command);
-        if (waitTime >= timeout || (command.ClientClosed.IsCancellationRequested && waitTime >= options.WriteTimeout))
+        if (GetWaitTime(command) >= GetTimeout(command, timeout))
         {
             command.Pipeline?.LastTimeout = (reason, clock.Elapsed);
             return true;

@@ -4,7 +4,7 @@ namespace KvStore.Node.Replication;
 
 /// <summary>
 /// Counters for all client writes since the node started, and timelines of the most recent ones. Unlike traces, they
-/// are not sampled. Used only on the replication loop, so there is no lock.
+/// are not sampled. Used only on the replication loop, except that any thread may read the two counts.
 /// </summary>
 internal sealed class WriteStatistics(TimeProvider time)
 {

@@ -27,6 +27,7 @@ public sealed class QuotaTests
         AssertOutOfSpace(await redis.ExecuteAsync($"SET large {RandomValue.Create(random, (QuotaMb + 1) << 20)}"));
 
         await QuotaFiller.ExceedAsync(redis, QuotaMb);
+        await cluster.RestorePreferredLeaderAsync(); // It yields if it is full well before the others.
         var rejectionCount = cluster.Leader.Services.GetRequiredService<DiskQuota>().RejectionCount;
         var lastIndex = await cluster.GetLastIndexAsync();
         AssertOutOfSpace(await redis.ExecuteAsync("SET new 1"));

@@ -76,7 +76,7 @@ public sealed class WriteTraceTests : IAsyncLifetime
         Assert.Equal("fragments", wait.Attributes["kvstore.reason"]);
         var metrics = await cluster.Client.GetStringAsync("/metrics");
         Assert.Matches("""kvstore_write_waits_total{.*kvstore_reason="fragments".*} 1\b""", metrics);
-        Assert.Matches("""kvstore_write_wait_time_seconds_total{.*kvstore_reason="quota".*} 0\b""", metrics);
+        Assert.Matches("""kvstore_write_wait_time_seconds_total{.*kvstore_reason="quota".*} 0\s""", metrics);
     }
 
     [Fact]

@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using KvStore.Node;
+using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
@@ -29,9 +30,16 @@ public sealed class TestNode : InProcessHost
         Action<IServiceCollection>? configureServices = null)
     {
         var app = await StartApplicationAsync(
-            args => NodeApplication.Build(args, configureServices),
+            args => NodeApplication.Build(args, Configure),
             [new("NODE_ID", id), new("urls", url), .. settings]);
         return new TestNode(id, app);
+
+        void Configure(IServiceCollection services)
+        {
+            var options = services.Single(service => service.ServiceType == typeof(NodeOptions)).ImplementationInstance;
+            SetReplacesSlowLeader((NodeOptions)options!, false);
+            configureServices?.Invoke(services);
+        }
     }
 
     /// <summary>
@@ -60,6 +68,9 @@ public sealed class TestNode : InProcessHost
     /// <summary>Ends the wait of a node without a leader, which then seeks votes at once.</summary>
     internal Task ExpireElectionTimerAsync() => Services.GetRequiredService<ReplicationLoop>()
         .InvokeAsync(static replica => GetElectionTimer(replica.RaftNode).ExpireNow());
+
+    [UnsafeAccessor(UnsafeAccessorKind.Method, Name = $"set_{nameof(ReplicaOptions.ReplacesSlowLeader)}")]
+    private static extern void SetReplacesSlowLeader(ReplicaOptions options, bool value);
 
     [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_timer")]
     private static extern ref ElectionTimer GetElectionTimer(RaftNode node);

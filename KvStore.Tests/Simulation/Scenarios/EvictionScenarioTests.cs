@@ -211,7 +211,7 @@ public sealed class EvictionScenarioTests
         Leader.WorkerTime = TimeSpan.FromMinutes(2); // Eviction finds no victims in time.
         Write(first: 100, count: 150);
         var pipeline = new CommandPipeline();
-        var writes = Enumerable.Range(250, 11).Select(number => new PendingCommand([], arrivedAt: 1)
+        var writes = Enumerable.Range(250, 12).Select(number => new PendingCommand([], arrivedAt: 1)
         {
             Execute = CreatePut(number, ValueBytes, database: 1).Execute,
             Fingerprint = ++_lastId,
@@ -235,10 +235,40 @@ public sealed class EvictionScenarioTests
         Assert.Equal(isQuota ? WaitReason.Quota : WaitReason.SizeLimit, wait.Reason);
         Assert.Equal(timeoutSeconds, wait.Duration.TotalSeconds, tolerance: 0.1); // In simulated time.
 
-        _cluster.Wait(5);
+        _cluster.Wait(2);
         Leader.Propose(writes[10], _ => { });
+        _cluster.Wait(3);
+        Assert.IsType<WriteResult.Rejected>(writes[10].Result); // At once, and without prolonging that.
+
+        Leader.Propose(writes[11], _ => { });
         _cluster.Wait(1);
-        Assert.Equal(wait.Reason, writes[10].Wait.Reason); // A later write gets a wait of its own again.
+        Assert.Equal(wait.Reason, writes[11].Wait.Reason); // A later write gets a wait of its own again.
+    }
+
+    // The steps come 5 s apart: an eighth, a quarter, and then an eighth instead of a half.
+    [Fact]
+    public void A_write_gets_no_larger_eviction_whose_space_it_cannot_wait_for()
+    {
+        _cluster = CreateCluster(new RaftLimits(), quotaBytes: 10_000_000, writeTimeoutSeconds: 12);
+        Configure("0", "allkeys-lru");
+        Write(first: 0, count: 256);
+        AssertAllSucceed(256);
+        var full = new SimulatedVolume(1L << 32) { ForeignBytes = 1L << 32 }; // No eviction will help.
+        _cluster.World.Machines.ForEach(machine => machine.Disk.Volume = full);
+        _cluster.Wait(10);
+        var keyCount = CountKeys(first: 0, count: 256);
+        var write = new PendingCommand([], arrivedAt: 1)
+        {
+            Execute = CreatePut(256, ValueBytes, database: 1).Execute,
+            Fingerprint = ++_lastId,
+            ClientClosed = new CancellationToken(canceled: true),
+        };
+
+        Leader.Propose(write, _ => { });
+        _cluster.Wait(20);
+
+        Assert.True(IsRefused(write.Result!));
+        Assert.InRange(CountKeys(first: 0, count: 256), keyCount * 0.5, keyCount * 0.7);
     }
 
     [Fact]

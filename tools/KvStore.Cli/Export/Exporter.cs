@@ -187,8 +187,10 @@ internal sealed class Exporter(
         if (_libraryNames.Except(loaded.Names).ToList() is [_, ..] deleted)
         {
             // A new library may have been refused because a deleted one had a function of the same name.
-            _copier.DeleteFunctionLibraries(deleted);
+            var refusals = _copier.DeleteFunctionLibraries(deleted);
             loaded = _copier.LoadFunctionLibraries(sources);
+            loaded.Errors.AddRange(refusals);
+            loaded.Names.AddRange(refusals.Count > 0 ? deleted : []); // The verification tries again.
         }
 
         context.WriteWarnings([.. loaded.Errors.Except(_libraryErrors).Select(e => $"The target has rejected {e}")]);

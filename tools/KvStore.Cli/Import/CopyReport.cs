@@ -19,8 +19,8 @@ internal sealed record CopyReport(
     public static CopyReport Combine(IReadOnlyList<CopyReport> reports) => new(
         reports.Sum(report => report.KeysCopied),
         reports.Sum(report => report.KeysVerified),
-        [.. reports.SelectMany(report => report.Missing).DistinctBy(Identify)],
-        [.. reports.SelectMany(report => report.Skipped).DistinctBy(Identify)],
+        Merge(reports.SelectMany(report => report.Missing)),
+        Merge(reports.SelectMany(report => report.Skipped)),
         [.. reports.SelectMany(report => report.ExtraKeys)]);
 
     public static void WriteText(TextWriter output, CopyReport report)
@@ -35,7 +35,10 @@ internal sealed record CopyReport(
         }
     }
 
-    // Each master's importer reports what concerns the whole target.
-    private static (int?, string?, string?, string) Identify(ReportItem item) =>
-        (item.Database, item.Key, item.KeyBase64, item.Reason);
+    // What is outside the databases concerns the whole target, so each master's importer has reported it.
+    private static List<ReportItem> Merge(IEnumerable<ReportItem> items)
+    {
+        var reasons = new HashSet<string>();
+        return [.. items.Where(item => item.Database is not null || reasons.Add(item.Reason))];
+    }
 }

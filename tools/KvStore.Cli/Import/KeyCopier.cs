@@ -134,11 +134,13 @@ internal sealed class KeyCopier(
         return [.. libraries.Select(library => library.Items![1].ToText()).Distinct()];
     }
 
-    /// <summary>Deletes libraries from the shards of the target that have them, and reports any refusal.</summary>
-    public void DeleteFunctionLibraries(IEnumerable<string> names) => ReportMissing(
-        from reply in SendToAll([.. names.Select(name => RespClient.Command($"FUNCTION DELETE {name}"))])
-        where reply.Kind == ReplyKind.Error && reply.ToText() != "ERR Library not found"
-        select $"the deletion of a function library: {reply.ToText()}");
+    /// <summary>Deletes libraries from the shards of the target that have them, and returns their refusals.</summary>
+    public List<string> DeleteFunctionLibraries(IEnumerable<string> names) =>
+    [
+        .. from reply in SendToAll([.. names.Select(name => RespClient.Command($"FUNCTION DELETE {name}"))])
+           where reply.Kind == ReplyKind.Error && reply.ToText() != "ERR Library not found"
+           select $"the deletion of a function library: {reply.ToText()}",
+    ];
 
     /// <summary>Describes the databases that have keys and are not copied.</summary>
     public IEnumerable<ReportItem> DescribeOmittedDatabases(SortedDictionary<int, long> sizes) =>

@@ -109,6 +109,7 @@ public sealed class ExportFileTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
     public async Task A_backup_is_exported_as_of_an_index()
     {
         (await KvStoreCli.RunAsync("backup", "create", "--node", _cluster.Leader.Url)).AssertSuccess();

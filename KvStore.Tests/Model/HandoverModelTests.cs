@@ -29,6 +29,7 @@ public sealed class HandoverModelTests(ITestOutputHelper output)
         violation, new HandoverModel(shardCount: 2, maxMoves: 1, maxWrites: 1, bug).Check().Counterexample);
 
     [Theory]
+    [Trait(Speed.Trait, Speed.Medium)]
     [InlineData(1, 1, 1)]
     [InlineData(2, 0, 1)]
     [InlineData(1, 0, 2)]

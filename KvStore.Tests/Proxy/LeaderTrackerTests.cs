@@ -9,6 +9,7 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace KvStore.Tests.Proxy;
 
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class LeaderTrackerTests
 {
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
@@ -53,7 +54,6 @@ public sealed class LeaderTrackerTests
     }
 
     [Fact]
-    [Trait(Speed.Trait, Speed.Medium)]
     public async Task A_leader_that_was_silent_when_its_successor_appeared_has_vanished()
     {
         await using var test = await RelayScenario.StartAsync();

@@ -6,6 +6,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace KvStore.Tests.Sharding;
 
 /// <summary>What the first of two shards reports when the second has died. The texts are those of Redis 8.8.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class FailedShardTests
 {
     private const string AllOk = "cluster_slots_ok:16384\r\ncluster_slots_pfail:0\r\ncluster_slots_fail:0\r\n";

@@ -1,6 +1,7 @@
 namespace KvStore.Tests.Sharding;
 
 /// <summary>What <c>kvstore shard add</c> compares between a new shard and the cluster.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class NewShardCheckTests
 {
     [Fact]

@@ -8,6 +8,7 @@ using StackExchange.Redis;
 namespace KvStore.Tests.Sharding;
 
 /// <summary>What clients can do on a shard before it has joined, and after it has been removed.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class NonMemberShardTests : SlotMoveTestBase
 {
     private const string LoadFunction = "FUNCTION LOAD \"#!lua name=lib\nredis.register_function('f', type)\"";

@@ -4,6 +4,7 @@ using KvStore.Tests.Cli;
 namespace KvStore.Tests.Sharding;
 
 /// <summary><c>kvstore export</c> while slots move.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class ShardExportTests : SlotMoveTestBase, IDisposable
 {
     private readonly TemporaryFolder _folder = new();

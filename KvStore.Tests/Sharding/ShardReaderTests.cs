@@ -6,6 +6,7 @@ using AclCategories = KvStore.Commands.AclCategories;
 namespace KvStore.Tests.Sharding;
 
 /// <summary>The reader endpoints of two shards. The first has the key <c>b</c>, and the second <c>a</c>.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class ShardReaderTests
 {
     // The replies have the shapes of those of Redis 8.8.

@@ -5,6 +5,7 @@ using KvStore.Tests.Cli;
 namespace KvStore.Tests.Sharding;
 
 /// <summary>The <c>kvstore</c> tool with two shards. The first has the keys b and f, and the second has a.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class ShardToolTests : IAsyncLifetime, IDisposable
 {
     private readonly TemporaryFolder _folder = new();

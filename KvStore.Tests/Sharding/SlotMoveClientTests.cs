@@ -12,6 +12,7 @@ using StackExchange.Redis;
 
 namespace KvStore.Tests.Sharding;
 
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class SlotMoveClientTests : SlotMoveTestBase
 {
     [Fact]

@@ -6,6 +6,7 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Sharding;
 
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class SlotMoveClockTests : SlotMoveTestBase
 {
     private const long HourMs = 3_600_000;

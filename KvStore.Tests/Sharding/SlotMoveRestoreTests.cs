@@ -2,6 +2,7 @@ using KvStore.Tests.Cli;
 
 namespace KvStore.Tests.Sharding;
 
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class SlotMoveRestoreTests : SlotMoveTestBase, IDisposable
 {
     private readonly TemporaryFolder _folder = new();

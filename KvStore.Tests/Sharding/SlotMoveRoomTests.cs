@@ -6,6 +6,7 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Sharding;
 
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class SlotMoveRoomTests : SlotMoveTestBase
 {
     private static readonly string Value = new('x', 1_000);

@@ -4,6 +4,7 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Sharding;
 
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class SlotMoveScriptTests : SlotMoveTestBase
 {
     [Fact]

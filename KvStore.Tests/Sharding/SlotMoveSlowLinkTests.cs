@@ -7,6 +7,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace KvStore.Tests.Sharding;
 
 /// <summary>The target receives at most 3 MB/s through the source's proxy, and has a timeout of 1 s.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class SlotMoveSlowLinkTests : SlotMoveTestBase
 {
     private readonly ManualTimestamps _sourceTime = new();

@@ -5,6 +5,7 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Sharding;
 
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class StalledMoveTests : SlotMoveTestBase
 {
     private readonly ManualTimestamps _time = new();

@@ -85,6 +85,7 @@ public sealed class LargeDataTests : IDisposable
     }
 
     [Theory]
+    [Trait(Speed.Trait, Speed.Medium)]
     [InlineData("delete")]
     [InlineData("delete, then restart")]
     [InlineData("delete a range")]

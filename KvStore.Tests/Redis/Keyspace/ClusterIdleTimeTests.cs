@@ -6,6 +6,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace KvStore.Tests.Redis;
 
 /// <summary>Tests <c>OBJECT IDLETIME</c> on a cluster whose first leader has a manual clock for idle times.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class ClusterIdleTimeTests : IAsyncLifetime
 {
     private readonly ManualTimestamps _time = new();

@@ -4,6 +4,7 @@ using KvStore.Node.Replication;
 namespace KvStore.Tests.Simulation;
 
 /// <summary>Rule 13 with slow disks, as one client sees it that writes one key after another.</summary>
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class SlowDiskScenarioTests
 {
     private static readonly TimeSpan Normal = TimeSpan.FromMilliseconds(50);

@@ -2,6 +2,7 @@ using System.Text.RegularExpressions;
 
 namespace KvStore.Tests.Simulation;
 
+[Trait(Speed.Trait, Speed.Medium)]
 public sealed class DisasterSimulationTests
 {
     /// <summary>The bugs of recovery, each with what the oracle reports, and a seed that shows it.</summary>
@@ -39,7 +40,6 @@ public sealed class DisasterSimulationTests
     public void Shards_recover_from_a_rare_sequence(int seed) => Assert.Null(Run(seed, InjectedBug.None).Failure);
 
     [Theory]
-    [Trait(Speed.Trait, Speed.Medium)]
     [MemberData(nameof(Bugs))]
     public async Task The_oracle_detects_the_bug(InjectedBug bug) =>
         Assert.True(await MutantBuild.InvokeAsync<bool>(IsDetected, bug));

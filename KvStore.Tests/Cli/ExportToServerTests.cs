@@ -208,6 +208,16 @@ public sealed class ExportToServerTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task A_library_that_the_target_never_deletes_is_reported()
+    {
+        await RunAsync(Target, "ACL SETUSER weak on >pw ~* +@all -function|delete", Load("old"));
+
+        var export = await ExportToAsync($"weak:pw@127.0.0.1:{Target}", "--once", "--replace");
+
+        Assert.Contains("the deletion of a function library", export.AssertExitCode(3).Output);
+    }
+
+    [Fact]
     public void A_combined_report_repeats_what_concerns_each_master_but_not_the_whole_target()
     {
         var report = new CopyReport(0, 0, [new(Database: 1, "5 keys"), new(Database: null, "a library")], [], []);

@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Http.Json;
-using KvStore.Node.Runtime;
 using KvStore.Node.Sharding;
 using KvStore.Storage;
 using Microsoft.AspNetCore.Builder;
@@ -114,11 +113,11 @@ public sealed class SlotMoveClientTests : SlotMoveTestBase
         StopsAt = response =>
         {
             throttled.Add(response.IsThrottled);
-            SetSourceLoad(writesPerSecond: 10);
+            SetLoad(SourcePacer, writesPerSecond: 10);
             return false;
         };
 
-        SetSourceLoad(writesPerSecond: 200);
+        SetLoad(SourcePacer, writesPerSecond: 200);
         await ResumeAsync(adding);
 
         Assert.Equal([true, false], throttled[..2]);
@@ -128,10 +127,8 @@ public sealed class SlotMoveClientTests : SlotMoveTestBase
     [Fact]
     public async Task A_busy_target_throttles_the_copy_too()
     {
-        var target = Target.Nodes.Leader.Services;
-        Assert.Same(target.GetRequiredService<BackgroundPacer>(), target.GetRequiredService<MoveContext>().Pacer);
         await RunAsync(Source, $"RPUSH a {string.Join(' ', Enumerable.Repeat(new string('x', 1_000), 3_000))}");
-        OnSending = request => request.IsBusy = true;
+        SetLoad(TargetPacer, writesPerSecond: 200);
 
         var adding = await AddUntilAsync(response => response is { SnapshotId: not 0, IsThrottled: true });
         await ResumeAsync(adding);

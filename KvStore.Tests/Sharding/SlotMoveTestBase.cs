@@ -32,10 +32,12 @@ public abstract class SlotMoveTestBase : IAsyncLifetime
     /// <summary>Sees each request of the target.</summary>
     private protected Action<ShardRequest> OnSending { get; set; } = _ => { };
 
-    /// <summary>The clock by which the source tells whether it has clients.</summary>
+    /// <summary>The clock by which the shards tell whether they have clients.</summary>
     private readonly ManualTimestamps _pacerTime = new();
 
     private protected BackgroundPacer SourcePacer => field ??= new(_pacerTime);
+
+    private protected BackgroundPacer TargetPacer => field ??= new(_pacerTime);
 
     public async Task InitializeAsync()
     {
@@ -92,21 +94,22 @@ public abstract class SlotMoveTestBase : IAsyncLifetime
     protected virtual void ConfigureSource(IServiceCollection services) =>
         ChangeContext(services, context => context with { Pacer = SourcePacer });
 
-    /// <summary>Makes the source's moves see a rate of writes, whatever its clients do.</summary>
-    protected void SetSourceLoad(int writesPerSecond)
+    /// <summary>Makes a shard's moves see a rate of writes, whatever its clients do.</summary>
+    private protected void SetLoad(BackgroundPacer pacer, int writesPerSecond)
     {
         _pacerTime.Advance(TimeSpan.FromMinutes(1));
-        SourcePacer.Sample();
-        SourcePacer.OnWrites(writesPerSecond, bytes: 0);
+        pacer.Sample();
+        pacer.OnWrites(writesPerSecond, bytes: 0);
         _pacerTime.Advance(TimeSpan.FromSeconds(1));
-        SourcePacer.Sample();
+        pacer.Sample();
     }
 
     protected virtual void ConfigureTarget(IServiceCollection services)
     {
         ChangeContext(services, context =>
         {
-            return context with { Send = SendAsync };
+            Assert.Same(context.Replica.Pacer, context.Pacer);
+            return context with { Send = SendAsync, Pacer = TargetPacer };
 
             async Task<ShardResponse> SendAsync(ShardRequest request, CancellationToken cancellationToken)
             {

@@ -30,6 +30,17 @@ public sealed class LargeDataTests : IDisposable
     }
 
     [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
+    public async Task The_reclaimer_asks_whether_the_node_is_busy()
+    {
+        var asked = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        _engine.ObserveLoad(asked.TrySetResult);
+
+        await asked.Task.WaitAsync(WaitTimeout);
+    }
+
+    [Fact]
     public void Values_in_blob_files_are_read_like_any_others()
     {
         LoadBlobs();

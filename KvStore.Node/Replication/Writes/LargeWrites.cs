@@ -40,8 +40,8 @@ internal sealed class LargeWrites(
         && (long)entry.PackedRows.Length + entry.Events.Length + (command.LargeReply?.Length ?? 0)
             > options.Limits.MaxEntryBytes;
 
-    /// <summary>Starts the run of a validated large command, or makes the command wait for its turn.</summary>
-    public void StartRunOrWait(PendingCommand command)
+    /// <summary>Returns whether it is a validated large command's turn. If not, the command waits for it.</summary>
+    public bool TakeTurnOrWait(PendingCommand command)
     {
         if (!_waiting.TryPeek(out var current) || current != command)
         {
@@ -49,13 +49,19 @@ internal sealed class LargeWrites(
             commands.HasLargeWrite = true;
         }
 
-        if (_waiting.Peek() != command)
+        if (_waiting.Peek() == command)
         {
-            scheduler.Suspend(command, WaitReason.LargeWrite);
-            command.DiscardExecution();
-            return;
+            return true;
         }
 
+        scheduler.Suspend(command, WaitReason.LargeWrite);
+        command.DiscardExecution();
+        return false;
+    }
+
+    /// <summary>Starts the run of the large command that has its turn.</summary>
+    public void StartRun(PendingCommand command)
+    {
         scheduler.Suspend(command, WaitReason.Fragments);
         appender.ProposeBatch();
         command.Transaction!.Entry!.PrepareForFragments();

@@ -154,6 +154,11 @@ internal sealed class Proposer(
 
             if (verdict is Verdict.Append && command.Transaction is { } txn)
             {
+                if (largeWrites.IsLarge(command) && !largeWrites.TakeTurnOrWait(command))
+                {
+                    continue;
+                }
+
                 OnAdmitted(command, txn);
             }
 
@@ -163,7 +168,7 @@ internal sealed class Proposer(
                     appender.ProposeSettings(command);
                     break;
                 case Verdict.Append when largeWrites.IsLarge(command):
-                    largeWrites.StartRunOrWait(command);
+                    largeWrites.StartRun(command);
                     continue;
                 case Verdict.Append:
                     var entryBytes = largeWrites.Interleave(command);

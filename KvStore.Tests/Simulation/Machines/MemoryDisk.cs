@@ -14,6 +14,9 @@ internal sealed class MemoryDisk
     /// <inheritdoc cref="IDataDirectory.IsRebuilding"/>
     public bool IsRebuilding { get; set; }
 
+    /// <summary>The argument of the latest <see cref="IStorageEngine.ObserveLoad"/>.</summary>
+    public Func<bool>? IsNodeBusy { get; set; }
+
     /// <summary>Called at each fsync to choose its outcome.</summary>
     public Func<SyncOutcome> NextSync { get; set; } = () => SyncOutcome.Succeeds;
 

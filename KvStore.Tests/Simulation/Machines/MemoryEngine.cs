@@ -38,6 +38,9 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     }
 
     /// <inheritdoc />
+    public void ObserveLoad(Func<bool> isBusy) => disk.IsNodeBusy = isBusy;
+
+    /// <inheritdoc />
     public void Scan(ColumnFamily family, byte[] start, byte[] end, bool isReverse, bool cacheOnly, RowVisitor visit)
     {
         var rows = (_pinnedRows ?? disk)[family];

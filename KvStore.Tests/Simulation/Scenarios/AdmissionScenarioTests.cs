@@ -1,4 +1,7 @@
+using System.Runtime.CompilerServices;
+using System.Text;
 using KvStore.Node.Execution;
+using KvStore.Node.Replication;
 using KvStore.Node.Runtime;
 using KvStore.Storage;
 
@@ -7,7 +10,7 @@ namespace KvStore.Tests.Simulation;
 /// <summary>What a write that waits for admission costs, and what counts as the clients' load.</summary>
 public sealed class AdmissionScenarioTests
 {
-    private readonly Scenario _cluster = new(cacheBytes: 8 << 20);
+    private Scenario _cluster = new(cacheBytes: 8 << 20);
     private ulong _lastId = 1_000;
 
     private Machine Leader => _cluster.World.Leader!;
@@ -49,6 +52,71 @@ public sealed class AdmissionScenarioTests
     }
 
     [Fact]
+    public void The_time_that_a_large_write_has_read_before_its_turn_makes_no_other_write_run_again()
+    {
+        _cluster = new(limits: new RaftLimits { MaxEntryBytes = 400, FragmentBytes = 100 }, cacheBytes: 8 << 20);
+        var runCount = 0;
+
+        Propose(txn => PutLarge(txn, "first"));
+        var second = Propose(txn => PutLarge(txn, $"at {txn.Clock.ReadUs()}"));
+        var other = Propose(txn =>
+        {
+            runCount++;
+            txn.Put("b"u8.ToArray(), BitConverter.GetBytes(txn.Clock.ReadUs()), 0);
+        });
+        _cluster.WaitUntil(() => second.Wait.Reason == WaitReason.LargeWrite && other.State == CommandState.Logged);
+
+        Assert.Equal(1, runCount);
+
+        // A single key would not be split into fragments.
+        static void PutLarge(Transaction txn, string prefix)
+        {
+            txn.Put(Encoding.UTF8.GetBytes($"{prefix}:1"), new byte[10_000], 0);
+            txn.Put(Encoding.UTF8.GetBytes($"{prefix}:2"), new byte[10_000], 0);
+        }
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_read_counts_once_even_if_it_misses_the_cache(bool missesCache)
+    {
+        var replica = Leader.Replica!;
+        var reads = replica.ReadExecutor;
+        var read = new PendingCommand([], arrivedAt: 1) { Execute = Read };
+        var before = GetCount(replica.Pacer);
+
+        var nextMode = reads.TryRead(ref read, reads.CreateTransaction(), ExecutionMode.Inline, out _);
+        if (nextMode is { } mode)
+        {
+            _ = reads.ReadAsync(Read, ReadConsistency.Lease, mode: mode);
+        }
+
+        Assert.Equal(missesCache, nextMode is not null);
+        Assert.Equal(before + 1, GetCount(replica.Pacer));
+
+        void Read(Transaction txn)
+        {
+            if (missesCache && txn.Budget.IsCacheOnly)
+            {
+                throw new ExecutionInterruptedException(Interruption.NeedsDisk);
+            }
+        }
+    }
+
+    [Fact]
+    public void The_storage_engine_sees_whether_the_node_is_busy()
+    {
+        var pacer = Leader.Replica!.Pacer;
+        Assert.False(Leader.Disk.IsNodeBusy!());
+
+        pacer.OnWrites(count: 1_000, bytes: 0);
+        _cluster.WaitUntil(() => pacer.IsBusy);
+
+        Assert.True(Leader.Disk.IsNodeBusy!());
+    }
+
+    [Fact]
     public void A_small_request_that_writes_much_makes_the_leader_busy()
     {
         var pacer = Leader.Replica!.Pacer;
@@ -69,6 +137,9 @@ public sealed class AdmissionScenarioTests
 
         _cluster.WaitUntil(() => !replica.Pacer.IsBusy);
     }
+
+    [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_count")]
+    private static extern ref long GetCount(BackgroundPacer pacer);
 
     // The old leader keeps its lease until after the lock has expired.
     private void ElectSuccessorBeforeLockExpires()

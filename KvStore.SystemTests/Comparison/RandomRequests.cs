@@ -31,6 +31,7 @@ internal sealed class RandomRequests(ServerReply docs, string[] functions)
                 command[1]["group"]!.Text!, variant[0].Text!.ToUpperInvariant(), variant[1]["arguments"]?.Items ?? []))
         .Where(static syntax => syntax.Name is not ("WAIT" or "WAITAOF")) // These depend on replicas, not on data.
         .Where(static syntax => !KnownDifferences.ExcludedCommands.Contains(syntax.Name))
+        .OrderBy(static syntax => syntax.Name, StringComparer.Ordinal) // Redis lists them differently at every start.
         .ToLookup(static syntax => syntax.Group);
 
     /// <summary>

@@ -143,6 +143,10 @@ public sealed class StreamTests
             XGROUP DELCONSUMER s g c → :1
             XGROUP DELCONSUMER s g c → :0
             XPENDING s g → *4 :1 $3 1-3 $3 1-3 *1 *2 $1 d $1 1
+            XGROUP CREATE s h $ MKSTREAM MKSTREAM ENTRIESREAD 0 → -ERR unknown subcommand or wrong number of arguments
+                for 'CREATE'. Try XGROUP HELP.
+            XGROUP SETID s g $ ENTRIESREAD 0 ENTRIESREAD 0 → -ERR unknown subcommand or wrong number of arguments for
+                'SETID'. Try XGROUP HELP.
             XGROUP SETID s g - → +OK
             XREADGROUP GROUP g c NOACK STREAMS s > → *1 *2 $1 s *2 *2 $3 1-1 *2 $1 a $1 1 *2 $3 1-3 *2 $1 a $1 3
             XGROUP DESTROY s g → :1

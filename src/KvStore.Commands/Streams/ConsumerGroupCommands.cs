@@ -82,6 +82,7 @@ internal static class ConsumerGroupCommands
         var entriesRead = ParseEntriesRead(options);
         var stream = RedisStream.Find(txn, request[2]);
         CommandException.ThrowIf(stream is null && !options.Has("MKSTREAM"), NoSuchStream);
+        CheckArgumentCount(request, max: 8);
         stream ??= RedisStream.FindOrCreate(txn, request[2]);
         var lastDeliveredId = request[4].Span is [(byte)'$'] ? stream.LastId : StreamArguments.ParseId(request[4]);
         CommandException.ThrowIf(
@@ -100,6 +101,7 @@ internal static class ConsumerGroupCommands
         var entriesRead = ParseEntriesRead(request.ParseOptions(5, "ENTRIESREAD 1"));
         var stream = GetStream(txn, request[2]);
         var group = GetSubcommandGroup(stream, request);
+        CheckArgumentCount(request, max: 7);
         var lastDeliveredId = request[4].Span switch
         {
             [(byte)'-'] => StreamId.Min,
@@ -174,6 +176,15 @@ internal static class ConsumerGroupCommands
 
     private static RedisStream GetStream(Transaction txn, ReadOnlyMemory<byte> key) =>
         RedisStream.Find(txn, key) ?? throw new CommandException(NoSuchStream);
+
+    // Redis checks this only after it has looked up the key, so Subcommand.MaxArity would give other errors.
+    private static void CheckArgumentCount(Arguments request, int max)
+    {
+        if (request.Count > max)
+        {
+            throw Subcommand.TooManyArguments(request);
+        }
+    }
 
     private static long ParseEntriesRead(RequestOptions options) =>
         options.GetInteger("ENTRIESREAD", "ERR value for ENTRIESREAD must be positive or -1", min: -1)

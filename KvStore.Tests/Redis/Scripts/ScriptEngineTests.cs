@@ -94,7 +94,8 @@ public sealed class ScriptEngineTests
 
         var reply = store.Run("EVAL", "return setmetatable({}, {__index = function(t) return t.a end}).a", "0");
 
-        Assert.StartsWith("-ERR user_script:1: C stack overflow", reply, StringComparison.Ordinal);
+        // Windows's smaller stack ends before the limit on nesting, and the interpreter may notice that first.
+        Assert.Matches($"^-ERR user_script:1: {(OperatingSystem.IsWindows() ? "(C )?" : "C ")}stack overflow", reply);
         Assert.InRange(store.AllocatedBytes, 0, 50_000_000);
     }
 

@@ -71,13 +71,20 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
         }
 
         raftNode.ObserveTerm(peer, report.Term);
-        if (report is { DiskWaitMs: > 0, IsReceiverActive: true } && report.Term == _raft.Term)
+        if (report.DiskWaitMs <= 0 || report.Term != _raft.Term)
+        {
+            return;
+        }
+
+        // Contact needs a link that works both ways. A disk hangs whether or not its node hears this one.
+        if (report.IsReceiverActive)
         {
             raftNode.KeepAlive(peer);
-            if (from == _raft.LeaderId && options.ReplacesSlowLeader)
-            {
-                JudgeWaitingLeader(from, report.DiskWaitMs);
-            }
+        }
+
+        if (from == _raft.LeaderId && options.ReplacesSlowLeader)
+        {
+            JudgeWaitingLeader(from, report.DiskWaitMs);
         }
     }
 

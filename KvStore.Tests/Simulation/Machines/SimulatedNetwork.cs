@@ -161,6 +161,17 @@ internal sealed class SimulatedNetwork(World world)
             message = sent with { LeaseDurationMs = 0 };
         }
 
+        // Nor can an earlier release resume a snapshot. Its senders allow for that by waiting longer for a lost chunk.
+        if (Math.Min(sender.Format, receiver.Format) < FormatVersions.ReadReplicas)
+        {
+            message = message switch
+            {
+                AppendResponse { Snapshot: not null } response => response with { Snapshot = null },
+                FetchRequest { Snapshot: not null } request => request with { Snapshot = null },
+                _ => message,
+            };
+        }
+
         sendDelay = WaitForUplink(sender, message, sendDelay);
         var latencyMs = MinDelayMs + (world.Random.NextDouble() * (MaxDelayMs - MinDelayMs));
         var arrivalAt = world.Time.Now + sendDelay + TimeSpan.FromMilliseconds(latencyMs);

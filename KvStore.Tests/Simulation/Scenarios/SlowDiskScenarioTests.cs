@@ -62,6 +62,19 @@ public sealed class SlowDiskScenarioTests
         }
     }
 
+    [Fact]
+    public void A_follower_gives_up_on_a_hanging_leader_that_has_missed_its_reports()
+    {
+        Start(nodeCount: 3, timeoutSeconds: 6);
+        World.Network.Filter = (from, to, message) => (from, to, message) is not ("follower2", "leader", FitnessReport);
+        _cluster.Wait(3.5);
+
+        SetSyncSeconds(9, "leader");
+        _cluster.Wait(3.3);
+
+        Assert.Equal(LeaderChangeReason.HungDisk, Change?.Reason);
+    }
+
     [Theory]
     [MemberData(nameof(Clusters))]
     public void A_leader_whose_disk_hangs_is_replaced_within_four_seconds(int nodeCount, double timeoutSeconds)

@@ -153,7 +153,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             {
                 // Other writes can have to wait for a large one, for as long as its fragments advance (Rule 18).
                 var awaitsLargeWrite = hasCommit && world.Leader?.Replica!.IsPausedForLargeWrite == true;
-                var isQuorumBlocked = world.Time.Now <= healthyAt;
+                var isQuorumBlocked = world.Time.Now <= healthyAt || world.Members.Except(outside).Any(HasLostVote);
                 _gap.Extend(PollInterval, isQuorumBlocked, isExcused: awaitsSnapshot || awaitsLargeWrite);
             }
         }
@@ -229,9 +229,8 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     /// A stray row can have reached the core unnoticed, in a snapshot. Once that node is outvoted, the core is no
     /// healthy quorum until the node has been rebuilt and promoted (Rules 11 and 20).
     /// </summary>
-    public bool HasCoreLostStore(List<Machine> outside) => world.Members.Except(outside).Any(machine =>
-        machine.StoreProblem is not null
-        || (machine.IsAwaitingPromotion && world.Oracle.CommittedConfig.IsVoter(machine.Name)));
+    public bool HasCoreLostStore(List<Machine> outside) =>
+        world.Members.Except(outside).Any(machine => machine.StoreProblem is not null || HasLostVote(machine));
 
     /// <summary>
     /// An operator lowers a write quorum that no election quorum can meet to the highest that one can, which is the
@@ -252,6 +251,9 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     private static bool CanVote(Machine machine) =>
         machine is { HasIntactStore: true, StoreProblem: null, Replica.Raft.State.BelongsToCluster: true }
         && !machine.MayGetRebuildGrant;
+
+    private bool HasLostVote(Machine machine) =>
+        machine.IsAwaitingPromotion && world.Oracle.CommittedConfig.IsVoter(machine.Name);
 
     // A change that is in progress goes on, so the core must be a quorum in every configuration that it can lead to.
     private bool CanDoWithout(List<Machine> machines) => world.Oracle.PossibleConfigs

@@ -52,7 +52,7 @@ internal sealed class WriteGap(World world)
     }
 
     /// <summary>Adds an interval in which no write has succeeded.</summary>
-    /// <param name="isQuorumBlocked">Whether a node of the quorum was still in an earlier pause or fsync.</param>
+    /// <param name="isQuorumBlocked">Whether a quorum node was in an earlier pause or fsync, or had no vote.</param>
     /// <param name="isExcused">Whether the quorum had to wait for a snapshot or a large write.</param>
     public void Extend(TimeSpan interval, bool isQuorumBlocked, bool isExcused)
     {

@@ -161,8 +161,8 @@ internal sealed class SimulatedNetwork(World world)
             message = sent with { LeaseDurationMs = 0 };
         }
 
-        // Nor can an earlier release resume a snapshot. Its senders allow for that by waiting longer for a lost chunk.
-        if (Math.Min(sender.Format, receiver.Format) < FormatVersions.ReadReplicas)
+        // Nor does it say how much of a snapshot it has, which is why the snapshot's sender waits longer for it.
+        if (sender.Format < FormatVersions.ReadReplicas)
         {
             message = message switch
             {

@@ -153,7 +153,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             {
                 // Other writes can have to wait for a large one, for as long as its fragments advance (Rule 18).
                 var awaitsLargeWrite = hasCommit && world.Leader?.Replica!.IsPausedForLargeWrite == true;
-                var isQuorumBlocked = world.Time.Now <= healthyAt || world.Members.Except(outside).Any(HasLostVote);
+                var isQuorumBlocked = world.Time.Now <= healthyAt || NeedsLostVote(outside);
                 _gap.Extend(PollInterval, isQuorumBlocked, isExcused: awaitsSnapshot || awaitsLargeWrite);
             }
         }
@@ -254,6 +254,17 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
 
     private bool HasLostVote(Machine machine) =>
         machine.IsAwaitingPromotion && world.Oracle.CommittedConfig.IsVoter(machine.Name);
+
+    // Without one of its voters the core cannot elect a leader, but one that it already has may still commit.
+    private bool NeedsLostVote(List<Machine> outside)
+    {
+        var voters = world.Members.Except(outside).Where(node => world.Oracle.CommittedConfig.IsVoter(node.Name));
+        var followerCount = voters.Count(voter => !HasLostVote(voter)) - 1;
+        return voters.Any(HasLostVote)
+            && (world.Leader is not { Replica.Raft: { } raft } leader
+                || outside.Contains(leader)
+                || followerCount < Math.Max(raft.LatestSettings!.WriteQuorum, raft.Quorums.Commit));
+    }
 
     // A change that is in progress goes on, so the core must be a quorum in every configuration that it can lead to.
     private bool CanDoWithout(List<Machine> machines) => world.Oracle.PossibleConfigs

@@ -166,25 +166,13 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     /// </remarks>
     public List<Peer> GetAwaitedReceivers(List<Machine> outside)
     {
-        if (world.Leader is not { Replica.Raft: { } raft } leader)
+        if (world.Leader is not { } leader)
         {
             return [];
         }
 
-        var followers = raft.Peers.Where(peer => !outside.Exists(machine => machine.Name == peer.Id)).ToList();
-        var writeQuorum = Math.Max(raft.Settings?.WriteQuorum ?? 0, raft.LatestSettings!.WriteQuorum);
-        var shortHalves = Array.FindAll(new ExpectedConfig(raft.Members).Halves, half =>
-        {
-            var readyCount = followers.Count(peer => peer.SnapshotIndex == 0 && half.Contains(peer.Id));
-
-            // A leader outside the core is excused only if one of the ready nodes would have to wait in its place.
-            var (followerCount, copyCount) = outside.Contains(leader)
-                ? (readyCount - 1, readyCount)
-                : (readyCount, readyCount + (half.Contains(leader.Name) ? 1 : 0));
-            return followerCount < writeQuorum || copyCount <= ExpectedConfig.GetTolerance(half.Length);
-        });
-        return _snapshots.GetReceivers(leader)
-            .FindAll(peer => followers.Contains(peer) && Array.Exists(shortHalves, half => half.Contains(peer.Id)));
+        var awaited = GetAwaitedFollowers(leader, outside, peer => peer.SnapshotIndex != 0);
+        return _snapshots.GetReceivers(leader).FindAll(awaited.Contains);
     }
 
     /// <summary>Requires the core to finish any change in progress, and to remove the other nodes.</summary>
@@ -248,6 +236,26 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         return true;
     }
 
+    // Returns the core's voters that are behind, if the others are too few: for W in all, or for S in their half.
+    private static List<Peer> GetAwaitedFollowers(Machine leader, List<Machine> outside, Func<Peer, bool> isBehind)
+    {
+        var raft = leader.Replica!.Raft;
+        var config = new ExpectedConfig(raft.Members);
+        var followers = raft.Peers
+            .Where(peer => config.IsVoter(peer.Id) && !outside.Exists(machine => machine.Name == peer.Id))
+            .ToLookup(isBehind);
+        var ready = followers[false].Select(peer => peer.Id).ToList();
+
+        // A leader outside the core is excused only if one of the ready nodes would have to wait in its place.
+        var isOutside = outside.Contains(leader);
+        var writeQuorum = Math.Max(raft.Settings?.WriteQuorum ?? 0, raft.LatestSettings!.WriteQuorum);
+        var isBelowWriteQuorum = ready.Count - (isOutside ? 1 : 0) < writeQuorum;
+        var shortHalves = Array.FindAll(config.Halves, half => isBelowWriteQuorum
+            || half.Count(name => ready.Contains(name) || (name == leader.Name && !isOutside))
+                <= ExpectedConfig.GetTolerance(half.Length));
+        return [.. followers[true].Where(peer => Array.Exists(shortHalves, half => half.Contains(peer.Id)))];
+    }
+
     private static bool CanVote(Machine machine) =>
         machine is { HasIntactStore: true, StoreProblem: null, Replica.Raft.State.BelongsToCluster: true }
         && !machine.MayGetRebuildGrant;
@@ -255,15 +263,17 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     private bool HasLostVote(Machine machine) =>
         machine.IsAwaitingPromotion && world.Oracle.CommittedConfig.IsVoter(machine.Name);
 
-    // Without one of its voters the core cannot elect a leader, but one that it already has may still commit.
+    // A core that has too few votes left to elect a leader may still commit with one that it already has.
     private bool NeedsLostVote(List<Machine> outside)
     {
-        var voters = world.Members.Except(outside).Where(node => world.Oracle.CommittedConfig.IsVoter(node.Name));
-        var followerCount = voters.Count(voter => !HasLostVote(voter)) - 1;
-        return voters.Any(HasLostVote)
-            && (world.Leader is not { Replica.Raft: { } raft } leader
-                || outside.Contains(leader)
-                || followerCount < Math.Max(raft.LatestSettings!.WriteQuorum, raft.Quorums.Commit));
+        if (world.Leader is { } leader && !outside.Contains(leader))
+        {
+            return GetAwaitedFollowers(leader, outside, peer => HasLostVote(world.GetMachine(peer.Id))).Count > 0;
+        }
+
+        var core = world.Members.Except(outside).ToList();
+        return core.Exists(HasLostVote) && !world.Oracle.CommittedConfig.IsElectionQuorum(
+            name => core.Exists(machine => machine.Name == name && !HasLostVote(machine)));
     }
 
     // A change that is in progress goes on, so the core must be a quorum in every configuration that it can lead to.

@@ -59,15 +59,21 @@ public sealed class SnapshotSendTests
         Assert.Equal(isSuspended, peer.Snapshot!.IsSuspended);
     }
 
-    [Fact]
-    public void A_peer_that_cannot_resume_is_given_more_time()
+    /// <summary>Seed 1523504: the quorum waited 35 s for a transfer of a few chunks.</summary>
+    [Theory]
+    [InlineData(20, 10, true)]
+    [InlineData(10_000, 10, false)]
+    [InlineData(1_000_000, 70, true)]
+    public void A_peer_that_cannot_resume_is_waited_for_the_longer_the_more_it_would_lose(
+        int receivedCount, int outageSeconds, bool isSuspended)
     {
-        var (transfer, peer) = CreateSender(runSeconds: 10, outageSeconds: 10);
+        var (transfer, peer) = CreateSender(runSeconds: 20, outageSeconds);
         peer.Format = FormatVersions.ReadReplicas - 1;
+        peer.Snapshot!.ReceivedChunkCount = receivedCount;
 
         transfer.CheckTransfers();
 
-        Assert.False(peer.Snapshot!.IsSuspended);
+        Assert.Equal(isSuspended, peer.Snapshot.IsSuspended);
     }
 
     [Theory]

@@ -17,6 +17,8 @@ internal sealed class SnapshotTransfer(RaftState state)
     private static readonly TimeSpan MinSuspension = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan MaxSuspension = TimeSpan.FromHours(1);
 
+    private static readonly TimeSpan WaitPerChunk = TimeSpan.FromMilliseconds(1);
+
     private IncomingSnapshot? _incoming;
 
     /// <summary>
@@ -201,11 +203,12 @@ internal sealed class SnapshotTransfer(RaftState state)
         state.Output.Emit(new RaftEvent.SnapshotInstalled(peer.Id, firstChunk.Index));
     }
 
-    // An earlier release cannot resume, so the more it has been sent, the longer it is waited for.
+    // An earlier release cannot resume, so the more it has received, the longer it is waited for. The running time
+    // would not do, because a lossy link prolongs it without any progress.
     private static TimeSpan GetStallTimeout(Peer peer, OutgoingSnapshot snapshot) =>
         peer.Format >= FormatVersions.ReadReplicas
             ? RaftState.ResponseTimeout
-            : TimeSpans.Min(RaftState.ResponseTimeout + snapshot.RunningTime, MinSuspension);
+            : TimeSpans.Min(RaftState.ResponseTimeout + (snapshot.ReceivedChunkCount * WaitPerChunk), MinSuspension);
 
     // Without the entries that follow the snapshot, the peer would need another one right afterwards. And while
     // another node leads, the peer gets a snapshot from that. Resuming saves the chunks that have arrived, but a new

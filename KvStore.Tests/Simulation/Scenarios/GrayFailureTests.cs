@@ -257,6 +257,51 @@ public sealed class GrayFailureTests
         Assert.True(campaignCount > ClusterCount, "No vote was split.");
     }
 
+    /// <summary>Seed 1523326: the deciding voter's fsyncs took 4 s, and so did each of two split votes.</summary>
+    [Theory]
+    [InlineData(3, 0, 3.5, false)]
+    [InlineData(3, 0, 1.5, true)]
+    [InlineData(3, 2, 3.5, true)] // The voter is not much slower than the candidates.
+    [InlineData(5, 0, 3.5, true)] // The candidates are no majority.
+    public void After_a_split_vote_candidates_wait_for_a_slow_voter_unless_they_are_faster_without_it(
+        int nodeCount, double candidateSyncSeconds, double voterSyncSeconds, bool isDecidedByVoter)
+    {
+        var outcomes = new List<bool>();
+        for (var seed = 1; seed <= 30; seed++)
+        {
+            var cluster = new Scenario(writeQuorum: 1, seed: seed, nodeCount: nodeCount);
+            string[] candidates = ["follower1", "follower2"];
+            cluster.World.Network.MaxDelayMs = 100;
+            cluster.World.Network.Filter = (_, _, message) => message is not PreVoteResponse;
+            cluster.Crash("leader");
+            cluster.Start("leader");
+            cluster.Wait(5); // The rounds use up the tie-break.
+            var answers = new HashSet<(string From, string To)>(); // Nobody waits for a node without an answer.
+            cluster.World.Network.Filter = (from, to, message) =>
+            {
+                if (message is PreVoteResponse && candidates.Contains(to))
+                {
+                    answers.Add((from, to));
+                }
+
+                return message is not PreVoteResponse || candidates.Contains(to);
+            };
+            cluster.World.Machines.ForEach(machine => machine.SyncTime =
+                TimeSpan.FromSeconds(candidates.Contains(machine.Name) ? candidateSyncSeconds : voterSyncSeconds));
+            var rivals = Array.ConvertAll(candidates, cluster.GetRaft);
+
+            cluster.WaitUntil(() => rivals.Any(rival => rival.Term > 1));
+            cluster.Wait(0.5);
+            if (rivals.All(rival => rival is { Role: Role.Candidate, Term: 2 }) && answers.Count == 2 * (nodeCount - 1))
+            {
+                cluster.WaitUntil(() => rivals.Any(rival => rival.Role == Role.Leader));
+                outcomes.Add(rivals.Any(rival => rival is { Role: Role.Leader, Term: 2 }));
+            }
+        }
+
+        Assert.Equal([isDecidedByVoter], outcomes.Distinct());
+    }
+
     [Fact]
     public void The_failed_campaigns_of_one_outage_delay_the_failback_only_once()
     {

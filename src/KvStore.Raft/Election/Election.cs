@@ -148,6 +148,12 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
         {
             AbandonCampaign();
         }
+        else if (state.Quorum.CanElect(_votes.Keys))
+        {
+            // Those that have answered can elect a leader in the next term, without a voter that is much slower.
+            var waitsUntil = state.Now + (state.Now - CampaignedAt) + state.Timeouts.Yield;
+            _campaignDeadline = TimeSpans.Min(_campaignDeadline, waitsUntil);
+        }
 
         return false;
     }

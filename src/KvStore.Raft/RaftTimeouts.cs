@@ -27,7 +27,8 @@ public sealed record RaftTimeouts(TimeSpan Election)
     /// <summary>
     /// How long a leader may be clearly less fit than another node before it is replaced (Rule 13), and the unit of
     /// that rule's other times. It is at least 2 s, because a healthy disk stalls for a second now and then, and at
-    /// most 5 s, because an operator who transfers leadership waits for it.
+    /// most 5 s, because an operator who transfers leadership waits for it. After a split vote, a candidate waits
+    /// for a slow voter that much longer than for the others (Rule 2).
     /// </summary>
     public TimeSpan Yield { get; } = Math.Clamp(Election / 3 / FitnessInterval, 2, 5) * FitnessInterval;
 

@@ -303,6 +303,27 @@ public sealed class GrayFailureTests
     }
 
     [Fact]
+    public void A_candidate_waits_for_a_slow_voter_if_the_node_that_has_answered_has_lost_its_vote()
+    {
+        var cluster = new Scenario(writeQuorum: 1, nodeCount: 3);
+        var rebuilt = cluster.World.GetMachine("follower2");
+        cluster.RestartWithEmptyDisk(rebuilt.Name);
+        cluster.WaitUntil(() => rebuilt.Replica!.Raft.State.BelongsToCluster);
+        cluster.World.Network.Filter = (_, to, message) => to != rebuilt.Name || message is RequestVote;
+        cluster.Wait(1);
+        var candidate = cluster.GetRaft("follower1");
+        var term = candidate.Term;
+        cluster.World.GetMachine("leader").SyncTime = TimeSpan.FromSeconds(3.5);
+
+        cluster.ForceCampaign("follower1");
+
+        cluster.WaitUntil(() => candidate.Role == Role.Candidate);
+        cluster.WaitUntil(() => candidate.Role != Role.Candidate);
+        Assert.True(rebuilt.IsAwaitingPromotion);
+        Assert.Equal((Role.Leader, term + 1), (candidate.Role, candidate.Term));
+    }
+
+    [Fact]
     public void The_failed_campaigns_of_one_outage_delay_the_failback_only_once()
     {
         var cluster = new Scenario();

@@ -131,10 +131,12 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
             _previousLeases.Add(new GrantedLease(response.LeaseHolderId, expiresAt));
         }
 
-        var granted = _votes
-            .Where(vote => vote.Value is { IsGranted: true, IsLearner: false } && IsFromVoter(vote.Key, vote.Value))
+        // A node whose store is not listed answers too, but has no vote in this term or the next (Rule 11).
+        var answered = _votes
+            .Where(vote => !vote.Value.IsLearner && IsFromVoter(vote.Key, vote.Value))
             .Select(vote => vote.Key)
             .ToList();
+        var granted = answered.FindAll(voter => _votes[voter].IsGranted);
         if (state.Quorum.CanElect(granted))
         {
             return true;
@@ -148,7 +150,7 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
         {
             AbandonCampaign();
         }
-        else if (state.Quorum.CanElect(_votes.Keys))
+        else if (state.Quorum.CanElect(answered))
         {
             // Those that have answered can elect a leader in the next term, without a voter that is much slower.
             var waitsUntil = state.Now + (state.Now - CampaignedAt) + state.Timeouts.Yield;

@@ -175,6 +175,20 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         return _snapshots.GetReceivers(leader).FindAll(awaited.Contains);
     }
 
+    /// <summary>Returns whether the core cannot write until one of its voters has been promoted again.</summary>
+    /// <remarks>A core that has too few votes left to elect a leader may still commit with one that it has.</remarks>
+    public bool NeedsLostVote(List<Machine> outside)
+    {
+        if (world.Leader is { } leader && !outside.Contains(leader))
+        {
+            return GetAwaitedFollowers(leader, outside, peer => HasLostVote(world.GetMachine(peer.Id))).Count > 0;
+        }
+
+        var core = world.Members.Except(outside).ToList();
+        return core.Exists(HasLostVote) && !world.Oracle.CommittedConfig.IsElectionQuorum(
+            name => core.Exists(machine => machine.Name == name && !HasLostVote(machine)));
+    }
+
     /// <summary>Requires the core to finish any change in progress, and to remove the other nodes.</summary>
     /// <param name="outside">The members that are not in the core. They crash.</param>
     public void RemoveAsLost(List<Machine> outside)
@@ -262,19 +276,6 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
 
     private bool HasLostVote(Machine machine) =>
         machine.IsAwaitingPromotion && world.Oracle.CommittedConfig.IsVoter(machine.Name);
-
-    // A core that has too few votes left to elect a leader may still commit with one that it already has.
-    private bool NeedsLostVote(List<Machine> outside)
-    {
-        if (world.Leader is { } leader && !outside.Contains(leader))
-        {
-            return GetAwaitedFollowers(leader, outside, peer => HasLostVote(world.GetMachine(peer.Id))).Count > 0;
-        }
-
-        var core = world.Members.Except(outside).ToList();
-        return core.Exists(HasLostVote) && !world.Oracle.CommittedConfig.IsElectionQuorum(
-            name => core.Exists(machine => machine.Name == name && !HasLostVote(machine)));
-    }
 
     // A change that is in progress goes on, so the core must be a quorum in every configuration that it can lead to.
     private bool CanDoWithout(List<Machine> machines) => world.Oracle.PossibleConfigs

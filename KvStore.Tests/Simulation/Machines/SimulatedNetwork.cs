@@ -161,8 +161,8 @@ internal sealed class SimulatedNetwork(World world)
             message = sent with { LeaseDurationMs = 0 };
         }
 
-        // Nor does it say how much of a snapshot it has, which is why the snapshot's sender waits longer for it.
-        if (sender.Format < FormatVersions.ReadReplicas)
+        // Nor does it write or read how much of a snapshot has arrived, so no transfer to or from it resumes.
+        if (Math.Min(sender.Format, receiver.Format) < FormatVersions.ReadReplicas)
         {
             message = message switch
             {

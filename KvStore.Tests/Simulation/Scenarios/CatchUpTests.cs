@@ -156,6 +156,21 @@ public sealed class CatchUpTests
         Assert.Equal(isExcused, awaited.Count > 0);
     }
 
+    // An election needs four of the six votes, and a leader two followers.
+    [Theory]
+    [InlineData("leader", false)]
+    [InlineData("leader follower5", true)]
+    [InlineData("follower4 follower5", false)]
+    [InlineData("follower3 follower4 follower5", true)]
+    public void The_liveness_check_excuses_a_lost_vote_only_if_the_core_needs_it(string outside, bool isExcused)
+    {
+        var cluster = CreateCluster(keyCount: 1, Limits);
+        cluster.RestartWithEmptyDisk(Follower);
+        var phase = new LivenessPhase(cluster.World, new FaultInjector(cluster.World));
+
+        Assert.Equal(isExcused, phase.NeedsLostVote([.. outside.Split(' ').Select(cluster.World.GetMachine)]));
+    }
+
     private static int CountEntries(RaftStatus node) => (int)(node.LastIndex - node.FirstIndex + 1);
 
     private Scenario CreateCluster(int keyCount, RaftLimits limits)

@@ -40,7 +40,8 @@ internal sealed class BackgroundPacer(TimeProvider time)
         var elapsed = time.GetElapsedTime(_sampledAt);
         if (elapsed >= SampleInterval)
         {
-            var latest = Interlocked.Exchange(ref _count, 0) / elapsed.TotalSeconds / FullLoadPerSecond;
+            // The count stops at a second of full load, so it says nothing about the rest of a longer stall.
+            var latest = Interlocked.Exchange(ref _count, 0) / Math.Min(elapsed.TotalSeconds, 1) / FullLoadPerSecond;
             Load = Math.Min(1, Math.Max(latest, Load * Math.Pow(0.5, elapsed / HalfLife)));
             _sampledAt = time.GetTimestamp();
         }

@@ -38,6 +38,16 @@ public sealed class BackgroundPacerTests
     }
 
     [Fact]
+    public void A_stall_of_the_loop_does_not_hide_the_load()
+    {
+        _time.Advance(TimeSpan.FromSeconds(10));
+
+        RunSecond(reads: 200_000);
+
+        Assert.Equal(1, _pacer.Load);
+    }
+
+    [Fact]
     public void Two_kinds_of_work_share_the_budget()
     {
         RunSecond(writes: 1_000);

@@ -153,7 +153,6 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     public void SetShortOfSpace(bool isNearQuota, bool isDiskLow)
     {
         _tuner.IsShortOfSpace = isNearQuota || isDiskLow;
-        _reclaimer?.IsShortOfSpace = isNearQuota || isDiskLow;
         _reclaimer?.IsDiskLow = isDiskLow;
     }
 

@@ -12,10 +12,7 @@ namespace KvStore.Storage;
 /// </remarks>
 internal sealed class SpaceReclaimer : IDisposable
 {
-    /// <summary>Whether space is so short that a small gain justifies a compaction.</summary>
-    public volatile bool IsShortOfSpace;
-
-    /// <summary>Whether that is because of the disk. Dead blobs do not count toward the quota.</summary>
+    /// <summary>Whether the disk itself is short of space. Dead blobs do not count toward the quota.</summary>
     public volatile bool IsDiskLow;
 
     /// <summary>Returns whether clients keep the node busy.</summary>
@@ -117,7 +114,7 @@ internal sealed class SpaceReclaimer : IDisposable
         garbage.ReplacedBytes += applied.Replaced;
         MeasureRanges(garbage, ranges, rangeCount);
         var hasChanged = rangeCount > 0 || applied.Logged > 0;
-        var isShortOfSpace = IsShortOfSpace;
+        var isShortOfSpace = _tuner.IsShortOfSpace; // A small gain then justifies a compaction.
         if (isShortOfSpace && hasChanged && IsWorthPersisting(family))
         {
             _database.PersistMemtables();

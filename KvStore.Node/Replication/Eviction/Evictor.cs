@@ -33,13 +33,12 @@ internal sealed class Evictor(
     private int _nextLimit;
     private bool _isRoundRunning;
     private (SizeLimit Limit, PendingCommand Command)? _deletion; // Of the running round, once it is submitted.
-    private TimeSpan? _nextRoundAt;
 
     /// <summary>Returns whether <c>CLIENT PAUSE</c> is in effect. Only a write that is held then gets room.</summary>
     public Func<bool> IsPaused { get; set; } = static () => false;
 
-    /// <summary>When <see cref="Tick"/> is due, in monotonic time; null if only other events make it so.</summary>
-    public TimeSpan? NextTimer => _nextRoundAt;
+    /// <summary>When the next round may start, in monotonic time; null if it need not wait for a time.</summary>
+    public TimeSpan? NextRoundAt { get; private set; }
 
     /// <summary>Returns the limits as of the log tail; none if no database has a limit or a policy.</summary>
     public SizeLimit[] GetLimits()
@@ -66,7 +65,7 @@ internal sealed class Evictor(
     /// <returns>Whether a round has just ended with a deletion in the log.</returns>
     public bool Tick(bool canWrite, bool hasWaiters)
     {
-        if (GetLimits() is [] && !_isRoundRunning && _nextRoundAt is null)
+        if (GetLimits() is [] && !_isRoundRunning && NextRoundAt is null)
         {
             state.TrackAccesses(isEnabled: false);
             return false;
@@ -76,9 +75,9 @@ internal sealed class Evictor(
         var hasEvicted = TryEndRound(now);
         var isLeader = raft.Role == Role.Leader;
         state.TrackAccesses(isLeader && Array.Exists(_limits, static limit => limit.Group.Policy.TracksAccesses));
-        if (!canWrite || now >= _nextRoundAt)
+        if (!canWrite || now >= NextRoundAt)
         {
-            _nextRoundAt = null;
+            NextRoundAt = null;
         }
 
         if (!canWrite)
@@ -111,7 +110,7 @@ internal sealed class Evictor(
     // The groups take turns.
     private void StartRoundIfDue(bool hasWaiters)
     {
-        for (var i = 0; i < _limits.Length && !_isRoundRunning && _nextRoundAt is null; i++)
+        for (var i = 0; i < _limits.Length && !_isRoundRunning && NextRoundAt is null; i++)
         {
             _nextLimit = (_nextLimit + 1) % _limits.Length;
             if (_limits[_nextLimit].GetWanted() is not (0, 0) and var wanted)
@@ -152,7 +151,7 @@ internal sealed class Evictor(
         {
             _deletion = command is null ? null : (limit, command);
             _isRoundRunning = command is not null;
-            _nextRoundAt = command is null ? clock.Elapsed + retryDelay : null;
+            NextRoundAt = command is null ? clock.Elapsed + retryDelay : null;
         }
     }
 
@@ -189,7 +188,7 @@ internal sealed class Evictor(
             limit.OnEvicted();
         }
 
-        _nextRoundAt = isLogged ? null : now + FailedRoundDelay;
+        NextRoundAt = isLogged ? null : now + FailedRoundDelay;
         return isLogged;
     }
 }

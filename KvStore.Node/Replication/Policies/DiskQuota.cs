@@ -28,6 +28,7 @@ internal sealed class DiskQuota(
     private long? _maxAppendedBytes; // At which this node's space is used up; null before the first measurement.
     private TimeSpan _nextMeasurementAt;
     private long _remeasureBelowBytes;
+    private long _measuredLargeWriteCount;
     private long _maxOverdrawnBytes; // The appended bytes at which the overdraft is used up too.
     private long _fullOverdraftBytes; // While none of it is used.
     private long _maxDrainingBytes; // The size of an entry that would take half of the reserve.
@@ -68,17 +69,21 @@ internal sealed class DiskQuota(
     /// <summary>Whether this leader is out of space, and the others could accept writes without it.</summary>
     public bool ShouldTransferLeadership => OwnHeadroomBytes == 0 && Followers.CanWriteWithoutLeader;
 
+    private bool HasUnmeasuredLargeWrite => _measuredLargeWriteCount != store.State.AssembledWriteCount;
+
     /// <summary>
     /// Measures the disk at intervals, and whenever a sixteenth of the headroom has been used. Other nodes can share
-    /// the volume, and fill it with the same writes.
+    /// the volume, and fill it with the same writes. It also measures after each large write, whose data the
+    /// measurements among its fragments have left out.
     /// </summary>
     public void MeasureIfDue(TimeSpan now)
     {
-        if (now < _nextMeasurementAt && !(OwnHeadroomBytes < _remeasureBelowBytes))
+        if (now < _nextMeasurementAt && !(OwnHeadroomBytes < _remeasureBelowBytes) && !HasUnmeasuredLargeWrite)
         {
             return;
         }
 
+        _measuredLargeWriteCount = store.State.AssembledWriteCount;
         _nextMeasurementAt = now + MeasurementInterval;
         if (store.MeasureDisk() is { } usage)
         {
@@ -87,6 +92,16 @@ internal sealed class DiskQuota(
 
         alarms.Set(AlarmKind.Quota, _shortage ?? DescribeQuorumShortage());
         store.State.LogTail.WritableBytes = GetHeadroomBytes() + GetOverdraftBytes();
+    }
+
+    /// <summary>Measures in the middle of an iteration, but only if a large write has just become whole.</summary>
+    /// <remarks>Any other measurement waits for the next iteration, when this one's entries are on the disk.</remarks>
+    public void MeasureAfterLargeWrite(TimeSpan now)
+    {
+        if (HasUnmeasuredLargeWrite)
+        {
+            MeasureIfDue(now);
+        }
     }
 
     /// <summary>On the leader, returns the size of the further entries that it and a quorum have space for.</summary>

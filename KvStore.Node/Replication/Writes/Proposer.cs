@@ -77,6 +77,7 @@ internal sealed class Proposer(
         if (largeWrites.Run is { } run)
         {
             largeWrites.ContinueRun(admission.IsStillAdmitted(run.Command));
+            admission.OnRunContinued();
         }
 
         while (scheduler.HasPending(CanTakeWaiting, CanRetryBlocked) && clock.Elapsed < deadline)

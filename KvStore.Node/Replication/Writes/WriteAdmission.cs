@@ -62,13 +62,16 @@ internal sealed class WriteAdmission(
 
     /// <summary>When held writes or eviction need an iteration, in monotonic time; null if never.</summary>
     public TimeSpan? NextTimer =>
-        GetEarlier(GetEarlier(_pacer.NextTimer, evictor.NextTimer), IsHoldingForSpace ? _recheckAt : null);
+        GetEarlier(GetEarlier(_pacer.NextTimer, evictor.NextRoundAt), IsHoldingForSpace ? _recheckAt : null);
 
     /// <summary>Whether held writes or eviction need an iteration now.</summary>
     public bool IsDue => (scheduler.IsHolding(WaitReason.PreviousLease) && !MustOutwaitPreviousLease)
         || (NextTimer is { } timer && (clock.Elapsed >= timer || !CanAcceptWrites));
 
     private bool MustOutwaitPreviousLease => raft.PreviousLeaseExpiresAt is not null && CanAcceptWrites;
+
+    // Measurements leave out a large write's data until its last entry, so until then it has a claim to its space.
+    private int ClaimedBytes => largeWrites.Run?.TotalBytes ?? 0;
 
     private bool IsHoldingForSpace =>
         scheduler.IsHolding(WaitReason.SizeLimit) || scheduler.IsHolding(WaitReason.Quota);
@@ -102,6 +105,9 @@ internal sealed class WriteAdmission(
         _pacer.BeginIteration(isBulkLoad: store.State.BulkLoad != BulkLoad.None && CanAcceptWrites, clock.Elapsed);
     }
 
+    /// <summary>Lets a measurement take the place of a large write's claim, if its run has just finished.</summary>
+    public void OnRunContinued() => _quota.MeasureAfterLargeWrite(clock.Elapsed);
+
     /// <summary>Measures the room that the writes of one batch share.</summary>
     public void BeginBatch()
     {
@@ -113,11 +119,7 @@ internal sealed class WriteAdmission(
     public void EndIteration()
     {
         var hasEvicted = evictor.Tick(CanAcceptWrites, hasWaiters: IsHoldingForSpace);
-        if (!IsHoldingForSpace)
-        {
-            evictor.ForgetWaiters();
-        }
-        else if (hasEvicted || !CanAcceptWrites || clock.Elapsed >= _recheckAt)
+        if (IsHoldingForSpace && (hasEvicted || !CanAcceptWrites || clock.Elapsed >= _recheckAt))
         {
             _recheckAt = clock.Elapsed + RecheckInterval;
             evictor.ForgetWaiters();
@@ -125,7 +127,8 @@ internal sealed class WriteAdmission(
 
             // A large write runs again when it is released, and the quota can keep it waiting for a long time.
             scheduler.Release(
-                WaitReason.Quota, held => held.NeededBytes < _quota.GetHeadroomBytes() || !CanWaitForQuota(held));
+                WaitReason.Quota,
+                held => held.NeededBytes + ClaimedBytes < _quota.GetHeadroomBytes() || !CanWaitForQuota(held));
         }
     }
 
@@ -266,15 +269,15 @@ internal sealed class WriteAdmission(
     // Rule 19: holds or refuses a write that grows the data beyond the headroom.
     private Verdict? CheckQuota(PendingCommand command, Transaction txn)
     {
-        // A large write in progress has a claim to its space until it is applied.
         var bytes = txn.Entry!.DataBytes;
-        var neededBytes = bytes + (largeWrites.Run?.TotalBytes ?? 0L);
+        long neededBytes = bytes;
         if (txn is { Entry.SlotChange: SlotChange.Rows, Source.Catalog.Slots.Move.Phase: MovePhase.Importing })
         {
             neededBytes += _quota.ClientReserveBytes;
         }
 
-        if (neededBytes >= _headroomBytes && !_quota.CanOverdraw(txn, excessBytes: neededBytes - _headroomBytes))
+        var excessBytes = neededBytes + ClaimedBytes - _headroomBytes;
+        if (excessBytes >= 0 && !_quota.CanOverdraw(txn, excessBytes))
         {
             command.NeededBytes = neededBytes;
             return CanWaitForQuota(command)
@@ -290,14 +293,15 @@ internal sealed class WriteAdmission(
             command.LargeReply = null;
         }
 
-        _headroomBytes -= bytes;
+        _headroomBytes -= largeWrites.IsLarge(command) ? 0 : bytes; // A large write has its claim instead.
         return null;
     }
 
     // A blocked command has a claim to the value that has woken it, which it would lose by waiting.
     private bool CanWaitForQuota(PendingCommand command) => CanAcceptWrites
         && command.BlockingKeys is null
-        && evictor.TryMakeRoom(command.NeededBytes, GetWaitTime(command), GetTimeout(command, SpaceTimeout))
+        && evictor.TryMakeRoom(
+            command.NeededBytes + ClaimedBytes, GetWaitTime(command), GetTimeout(command, SpaceTimeout))
         && !HasTimedOut(command, WaitReason.Quota, SpaceTimeout)
         && !commands.IsDraining;
 

@@ -67,13 +67,91 @@ public sealed class AdmissionScenarioTests
         _cluster.WaitUntil(() => second.Wait.Reason == WaitReason.LargeWrite && other.State == CommandState.Logged);
 
         Assert.Equal(1, runCount);
+    }
 
-        // A single key would not be split into fragments.
-        static void PutLarge(Transaction txn, string prefix)
+    [Theory]
+    [InlineData(0.4, 0.4, true)]
+    [InlineData(0.6, 0, true)] // The second write is small.
+    [InlineData(0.6, 0.6, false)]
+    public void A_large_write_counts_once_toward_the_quota(double firstShare, double secondShare, bool fitsSecond)
+    {
+        var headroomBytes = UseQuota();
+
+        var first = Propose(txn => PutLarge(txn, "first", (int)(headroomBytes * firstShare)));
+        var second = Propose(txn => PutLarge(txn, "other", (int)(headroomBytes * secondShare)));
+        _cluster.WaitUntil(() => first.Result is not null && second.Result is not null);
+
+        Assert.IsType<WriteResult.Success>(first.Result);
+        Assert.Equal(fitsSecond, second.Result is WriteResult.Success);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)] // The large write reads the time, so the other one stays queued until its last entry.
+    public void No_write_takes_the_space_of_a_large_one_during_its_run_or_right_after_it(bool isAfter)
+    {
+        var headroomBytes = UseQuota();
+        var large = Propose(txn =>
         {
-            txn.Put(Encoding.UTF8.GetBytes($"{prefix}:1"), new byte[10_000], 0);
-            txn.Put(Encoding.UTF8.GetBytes($"{prefix}:2"), new byte[10_000], 0);
-        }
+            PutLarge(txn, "first", (int)(headroomBytes * 0.6));
+            txn.Put("now"u8.ToArray(), BitConverter.GetBytes(isAfter ? txn.Clock.ReadUs() : 0), 0);
+        });
+        WaitForFragments(bytes: headroomBytes * 0.4);
+
+        var other = Propose(txn => PutUnsplit(txn, (int)(headroomBytes * 0.5)));
+        _cluster.WaitUntil(() => large.Result is not null && other.Result is not null);
+
+        Assert.IsType<WriteResult.Success>(large.Result);
+        Assert.True(other.Result is WriteResult.Rejected { IsOutOfSpace: true });
+    }
+
+    [Fact]
+    public void A_write_stops_waiting_for_the_space_of_a_large_one_that_was_canceled()
+    {
+        UseQuota();
+        Leader.Propose(SimulatedEvictionOperator.CreateCommand(1, "0", "allkeys-lru"), _ => { });
+        Propose(txn =>
+        {
+            txn.Select(1);
+            PutUnsplit(txn, 60_000);
+        });
+        _cluster.Wait(2);
+        Leader.WorkerTime = TimeSpan.FromMinutes(2); // Eviction finds no victims in time.
+        Propose(txn =>
+        {
+            if (txn.Read("mutex"u8.ToArray()).Value is null)
+            {
+                PutLarge(txn, "first", 90_000);
+            }
+        });
+        WaitForFragments(bytes: 1);
+        var held = Propose(txn => PutUnsplit(txn, 70_000));
+        _cluster.WaitUntil(() => held.Wait.Reason == WaitReason.Quota);
+
+        Propose(txn => txn.Put("mutex"u8.ToArray(), "1"u8.ToArray(), 0));
+        _cluster.Wait(1);
+
+        Assert.IsType<WriteResult.Success>(held.Result);
+    }
+
+    [Fact]
+    public void A_large_write_that_starts_over_is_not_refused_for_the_space_of_its_first_attempt()
+    {
+        var headroomBytes = UseQuota();
+        var runCount = 0;
+        var write = Propose(txn =>
+        {
+            runCount++;
+            txn.Read("mutex"u8.ToArray());
+            PutLarge(txn, "first", (int)(headroomBytes * 0.8));
+        });
+        WaitForFragments(bytes: headroomBytes * 0.4);
+
+        Propose(txn => txn.Put("mutex"u8.ToArray(), "1"u8.ToArray(), 0));
+        _cluster.WaitUntil(() => write.Result is not null);
+
+        Assert.Equal(2, runCount);
+        Assert.IsType<WriteResult.Success>(write.Result);
     }
 
     [Theory]
@@ -140,6 +218,39 @@ public sealed class AdmissionScenarioTests
 
     [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_count")]
     private static extern ref long GetCount(BackgroundPacer pacer);
+
+    // A single key would not be split into fragments. The simulated cache misses keys of even length, so only a
+    // prefix of odd length keeps the write on the loop.
+    private static void PutLarge(Transaction txn, string prefix, int bytes = 20_000)
+    {
+        txn.BeginCommand(addsData: true);
+        txn.Put(Encoding.UTF8.GetBytes($"{prefix}:1"), new byte[bytes / 2], 0);
+        txn.Put(Encoding.UTF8.GetBytes($"{prefix}:2"), new byte[bytes / 2], 0);
+    }
+
+    private static void PutUnsplit(Transaction txn, int bytes)
+    {
+        txn.BeginCommand(addsData: true);
+        txn.Put("one"u8.ToArray(), new byte[bytes], 0);
+    }
+
+    private void WaitForFragments(double bytes)
+    {
+        var raft = Leader.Replica!.Raft;
+        var endOffset = raft.AppendedBytes + bytes;
+        _cluster.WaitUntil(() => raft.AppendedBytes >= endOffset);
+    }
+
+    // Returns the headroom.
+    private long UseQuota()
+    {
+        _cluster = new(
+            limits: new RaftLimits { MaxEntryBytes = 4_000, FragmentBytes = 1_000 },
+            cacheBytes: 8 << 20,
+            configure: options => options with { QuotaBytes = 200_000 },
+            prepare: world => world.Machines.ForEach(machine => machine.Disk.Volume = new(1L << 32)));
+        return Leader.Replica!.Quota.GetHeadroomBytes();
+    }
 
     // The old leader keeps its lease until after the lock has expired.
     private void ElectSuccessorBeforeLockExpires()

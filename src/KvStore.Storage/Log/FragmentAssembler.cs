@@ -17,6 +17,9 @@ internal sealed class FragmentAssembler
     private readonly List<FragmentRun> _runs = []; // In log order.
     private long _loggedBytes;
 
+    /// <summary>The number of last entries that have been given their rows.</summary>
+    public long AssembledCount { get; private set; }
+
     /// <summary>Rebuilds the rows of a run's last entry, as it was decoded from the log. Thread-safe.</summary>
     /// <param name="entries">The log's entries from the start of the run on.</param>
     /// <returns>False if <paramref name="entries"/> ends before the rows are complete.</returns>
@@ -81,6 +84,7 @@ internal sealed class FragmentAssembler
         if (fragment.Type == Kind.Last)
         {
             Fill(entry, open!.Rows);
+            AssembledCount++;
         }
     }
 

@@ -105,6 +105,9 @@ public sealed class StateMachine
     /// <summary>The index of the last added entry with keyspace events, even if it was truncated; 0 if none.</summary>
     public long LastEventIndex { get; private set; }
 
+    /// <summary>How many large writes have become whole, and so part of <see cref="UnappliedBytes"/>.</summary>
+    public long AssembledWriteCount => _log.Fragments.AssembledCount;
+
     /// <summary>Whether the unapplied entries are indexed in the cache. Any reader makes it so. Thread-safe.</summary>
     public bool IsIndexing => _unindexed is null;
 

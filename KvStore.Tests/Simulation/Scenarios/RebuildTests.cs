@@ -66,6 +66,27 @@ public sealed class RebuildTests
         Assert.Equal(term, leader.Term);
     }
 
+    /// <summary>Seed 1605122: the new leader waited 15 s for a slow node in place of one that had elected it.</summary>
+    [Fact]
+    public void A_new_leader_counts_a_rebuilt_store_even_if_only_that_knows_of_its_promotion()
+    {
+        var cluster = new Scenario(writeQuorum: 1, nodeCount: 3);
+        var listingIndex = cluster.LastIndexOf("leader") + 1;
+        var successor = cluster.GetRaft("follower1");
+        cluster.World.Network.Filter = (_, to, message) => to != "follower1" || message.CommitIndex < listingIndex;
+        cluster.RestartWithEmptyDisk("follower2");
+        cluster.WaitUntil(() => !cluster.World.GetMachine("follower2").IsAwaitingPromotion);
+        cluster.Crash("leader");
+        cluster.Heal();
+        cluster.WaitUntil(() => successor.Role == Role.Leader);
+        var term = successor.Term;
+        Assert.Equal(listingIndex - 1, successor.CommitIndex);
+
+        cluster.WaitUntil(() => successor.CommitIndex > listingIndex);
+
+        Assert.Equal((Role.Leader, term), (successor.Role, successor.Term));
+    }
+
     [Fact]
     public void A_node_does_not_campaign_in_the_step_in_which_it_renews_its_store_ID()
     {

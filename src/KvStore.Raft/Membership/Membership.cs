@@ -176,11 +176,15 @@ internal sealed class Membership(RaftState state)
     }
 
     /// <summary>Marks the followers whose stores the latest committed configuration lists.</summary>
+    /// <remarks>
+    /// A follower can know of a commit that a new leader has missed. Its vote has then counted, so its acknowledgements
+    /// must count too, or the nodes that have elected the leader could be too few to commit.
+    /// </remarks>
     public void UpdateVoters(Progress[] followers)
     {
-        var config = state.Log.ConfigAt(state.CommitIndex);
         foreach (var follower in followers)
         {
+            var config = state.Log.ConfigAt(Math.Max(state.CommitIndex, follower.ProbedCommitIndex));
             var isListed = follower.StoreId.Length > 0 && config?.GetStoreId(follower.Peer.Id) == follower.StoreId;
             follower.IsStoreListed = isListed && !follower.IsStaleStore;
         }

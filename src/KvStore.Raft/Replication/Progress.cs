@@ -43,6 +43,9 @@ public sealed class Progress
     /// <summary>The store that <see cref="MatchIndex"/> refers to.</summary>
     internal string StoreId { get; set; } = "";
 
+    /// <summary>The follower's commit index when it was probed, as far as its log matches the leader's.</summary>
+    internal long ProbedCommitIndex { get; set; }
+
     /// <summary>Whether the committed configuration lists the follower's store, and that store is not stale.</summary>
     public bool IsStoreListed { get; internal set; }
 

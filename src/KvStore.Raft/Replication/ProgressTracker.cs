@@ -157,6 +157,7 @@ internal sealed class ProgressTracker(
         follower.LatestLoss = hasLostChunks ? (state.Now, state.LastIndex) : null;
         follower.NextIndex = response.MatchIndex + 1;
         follower.CatchUpIndex = state.LastIndex;
+        follower.ProbedCommitIndex = Math.Min(response.CommitIndex, response.MatchIndex);
         membership.UpdateVoters(leader.Followers);
         peer.Link.ObserveRoundTrip(state.Now - follower.ProbeSentAt);
         snapshots.TryResume(peer, response.Snapshot);

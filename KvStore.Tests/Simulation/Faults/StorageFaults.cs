@@ -60,6 +60,16 @@ internal static class StorageFaults
         return $"one in {oneIn} reads of {fault.Victim.Name} fails";
     }
 
+    /// <summary>Ends the damage of a machine's disk, and restarts the node if it has noticed any.</summary>
+    public static void RepairByHand(Machine machine)
+    {
+        machine.Disk.Defects.RepairDamage();
+        if (machine.Replica?.Health.Damage is not null)
+        {
+            Restart(machine);
+        }
+    }
+
     // More stores may be damaged than the cluster can rebuild. It must then keep them, until the operator repairs them.
     private static bool TryStartDamage(FaultContext fault)
     {
@@ -85,15 +95,6 @@ internal static class StorageFaults
 
         world.Time.Schedule(fault.PickDuration(), () => Discover(machine, machine.Disk, world));
         return true;
-    }
-
-    private static void RepairByHand(Machine machine)
-    {
-        machine.Disk.Defects.RepairDamage();
-        if (machine.Replica?.Health.Damage is not null)
-        {
-            Restart(machine);
-        }
     }
 
     // Damage that no client meets is found by the scrub, or by the next restart. A crash makes the node forget it.

@@ -162,6 +162,23 @@ public sealed class ComparisonTests
         AssertOnlyAlarmed(cluster);
     }
 
+    /// <summary>Seed 1617720: three of five stores were lost, the last one while the other two were rebuilt.</summary>
+    [Theory]
+    [InlineData(5, false)]
+    [InlineData(7, true)]
+    public void The_simulation_ends_other_damage_only_if_a_copy_of_wrong_data_exceeds_the_fault_budget(
+        int nodeCount, bool remainsDamaged)
+    {
+        var cluster = new Scenario(writeQuorum: 2, nodeCount: nodeCount);
+        var defects = cluster.World.GetMachine("follower3").Disk.Defects;
+        defects.IsUnopenable = true;
+        Alter(cluster, "leader");
+
+        CopyFromLeader(cluster, "follower1");
+
+        Assert.Equal(remainsDamaged, defects.HasDamage);
+    }
+
     [Fact]
     public void Comparisons_add_no_log_entries_and_keep_no_view_open()
     {

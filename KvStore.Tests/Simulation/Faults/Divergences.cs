@@ -122,9 +122,9 @@ internal sealed class Divergences(World world)
             world.Oracle.Fail($"Convergence: {machine.Name} reports a divergence, but all nodes have correct data.");
         }
 
-        if (eventName == nameof(RaftEvent.SnapshotInstalled) && _faultCount > 0)
+        if (eventName == "StateDiverged" && !world.CanLoseStore(machine))
         {
-            world.Time.Schedule(TimeSpan.Zero, () => KeepCopyWithinFaultBudget(machine));
+            world.Time.Schedule(TimeSpan.Zero, RepairOtherDamage);
         }
     }
 
@@ -168,17 +168,14 @@ internal sealed class Divergences(World world)
     private static bool HasOnlyDiverged(Machine machine) =>
         machine is { IsRunning: true, IsAwaitingPromotion: false, StoreProblem: null } && ReadStrayRow(machine) != "";
 
-    // A copy of the stray row is subject to the same limit as an injected one. It cannot be prevented, so the operator
-    // repairs the other damage instead, as in StorageFaults when there is more than the cluster can rebuild.
-    private void KeepCopyWithinFaultBudget(Machine receiver)
+    // Inject respects the fault budget, but a snapshot can then copy the stray row to further stores. The operator
+    // repairs the other damage, as in StorageFaults when there is more than the cluster can rebuild.
+    private void RepairOtherDamage()
     {
-        if (ReadStrayRow(receiver) != "" && !world.CanLoseStore(receiver))
+        foreach (var machine in world.MembersWithoutReadReplicas.FindAll(machine => machine.Disk.Defects.HasDamage))
         {
-            foreach (var machine in world.Members.FindAll(machine => machine.Disk.Defects.HasDamage))
-            {
-                world.Count("damage repaired because wrong data has spread");
-                StorageFaults.RepairByHand(machine);
-            }
+            world.Count("damage repaired because wrong data has spread");
+            StorageFaults.RepairByHand(machine);
         }
     }
 

@@ -166,7 +166,7 @@ public sealed class ComparisonTests
     [Theory]
     [InlineData(5, false)]
     [InlineData(7, true)]
-    public void The_simulation_ends_other_damage_only_if_a_copy_of_wrong_data_exceeds_the_fault_budget(
+    public void The_simulation_repairs_other_damage_only_if_outvoted_stores_exceed_the_fault_budget(
         int nodeCount, bool remainsDamaged)
     {
         var cluster = new Scenario(writeQuorum: 2, nodeCount: nodeCount);
@@ -175,6 +175,9 @@ public sealed class ComparisonTests
         Alter(cluster, "leader");
 
         CopyFromLeader(cluster, "follower1");
+        Assert.True(defects.HasDamage);
+
+        Scrub(cluster);
 
         Assert.Equal(remainsDamaged, defects.HasDamage);
     }

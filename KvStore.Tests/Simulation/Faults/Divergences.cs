@@ -122,7 +122,9 @@ internal sealed class Divergences(World world)
             world.Oracle.Fail($"Convergence: {machine.Name} reports a divergence, but all nodes have correct data.");
         }
 
-        if (eventName == "StateDiverged" && !world.CanLoseStore(machine))
+        if (eventName == "StateDiverged"
+            && world.MembersWithoutReadReplicas.Contains(machine)
+            && !world.CanLoseStore(machine))
         {
             world.Time.Schedule(TimeSpan.Zero, RepairOtherDamage);
         }
@@ -168,8 +170,8 @@ internal sealed class Divergences(World world)
     private static bool HasOnlyDiverged(Machine machine) =>
         machine is { IsRunning: true, IsAwaitingPromotion: false, StoreProblem: null } && ReadStrayRow(machine) != "";
 
-    // Inject respects the fault budget, but a snapshot can then copy the stray row to further stores. The operator
-    // repairs the other damage, as in StorageFaults when there is more than the cluster can rebuild.
+    // Inject exceeds the fault budget only if no store has other damage, but a snapshot can copy the stray row at any
+    // time. The operator then repairs that damage, as in StorageFaults when there is more than the cluster can rebuild.
     private void RepairOtherDamage()
     {
         foreach (var machine in world.MembersWithoutReadReplicas.FindAll(machine => machine.Disk.Defects.HasDamage))

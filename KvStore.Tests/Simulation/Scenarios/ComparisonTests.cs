@@ -179,7 +179,12 @@ public sealed class ComparisonTests
 
         Scrub(cluster);
 
+        Assert.Equal(2, cluster.World.Counts.Get("StateDiverged"));
         Assert.Equal(remainsDamaged, defects.HasDamage);
+        cluster.Crash("follower3");
+        cluster.Start("follower3");
+        cluster.Wait(20);
+        Simulation.AssertConvergence(cluster.World);
     }
 
     [Fact]

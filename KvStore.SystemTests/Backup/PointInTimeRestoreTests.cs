@@ -205,8 +205,8 @@ public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLi
         return await Cluster.WaitForLeaderAsync();
     }
 
-    // Follows the operations guide: kills all nodes, discards their data, restores and starts them. The arguments
-    // select the point, and the result is the tool's output.
+    // Follows docs/how-to/restore-a-cluster.md: kills all nodes, discards their data, restores and starts them. The
+    // arguments select the point, and the result is the tool's output.
     private async Task<JsonElement> RestoreAsync(params string[] point)
     {
         await Task.WhenAll(Cluster.Nodes.Select(node => node.KillAsync()));

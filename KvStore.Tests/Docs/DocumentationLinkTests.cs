@@ -89,6 +89,21 @@ public sealed partial class DocumentationLinkTests
         AssertNone(broken);
     }
 
+    /// <summary>A guide that is named only by its title can be renamed or split without anybody noticing.</summary>
+    [Fact]
+    public void The_source_refers_to_pages_by_paths_that_exist()
+    {
+        string[] projects = ["KvStore.AppHost", "KvStore.Node", "KvStore.ServiceDefaults", "src", "tools"];
+
+        AssertNone(
+            from file in projects.SelectMany(Repository.GetSourceFiles)
+            where !IsBuildOutput(file)
+            from Match link in PageInSource().Matches(File.ReadAllText(file))
+            where !link.Groups["path"].Success
+                || !Resolves(Repository.GetPath("README.md"), link.Groups["path"].Value, link.Groups["anchor"].Value)
+            select $"{Path.GetRelativePath(Repository.Root, file)}: {link.Value}");
+    }
+
     [Fact]
     public void The_index_lists_every_page()
     {
@@ -131,6 +146,9 @@ public sealed partial class DocumentationLinkTests
 
     [GeneratedRegex(@"\]\((?<path>[\w./-]*)(#(?<anchor>[\w-]+))?\)")]
     private static partial Regex RelativeLink();
+
+    [GeneratedRegex(@"(?<path>docs/[\w/-]+\.md)(#(?<anchor>[\w-]+))?|\bthe \w+ guide\b")]
+    private static partial Regex PageInSource();
 
     [GeneratedRegex(@"(?<=`)[\w./]+\.(cs|proto)(?=`)")]
     private static partial Regex SourceFile();

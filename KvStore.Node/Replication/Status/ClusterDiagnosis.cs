@@ -10,13 +10,21 @@ namespace KvStore.Node.Replication;
 internal sealed class ClusterDiagnosis(
     RaftStatus raft, IPeerNetwork network, Func<string, SnapshotProgressInfo?> getSnapshotProgress)
 {
-    /// <summary>Formats the error of a leader that reaches too few followers to confirm its leadership.</summary>
+    /// <summary>Formats the error of a leader that has too few followers to commit or to confirm a read.</summary>
     public static string DescribeLostQuorum(RaftStatus raft)
     {
-        var followers = raft.Peers.Where(IsVoting).ToList();
-        var inactive = followers.Where(peer => !raft.IsActive(peer)).Select(peer => peer.Id).ToList();
-        return $"Only {followers.Count - inactive.Count} of {followers.Count} followers respond to this leader, "
-            + $"so another node may have been elected: try {string.Join(", ", inactive)}.";
+        var followers = raft.Followers.Where(follower => IsVoting(follower.Peer)).ToList();
+        var silent = followers.FindAll(
+            follower => !raft.IsActive(follower.Peer) || follower is { IsProbed: false, IsDamaged: false });
+        var withoutData = followers.Except(silent).Where(follower => !follower.IsVoter).ToList();
+
+        var unreachable = $"Only {followers.Count - silent.Count} of {followers.Count} followers respond to this "
+            + $"leader, so another node may have been elected: try {List(silent)}.";
+        var unusable = $"This leader cannot count on {List(withoutData)}, whose data is damaged or lost. "
+            + "See docs/how-to/repair-corruption.md.";
+        return withoutData is [] ? unreachable : silent is [] ? unusable : $"{unreachable} {unusable}";
+
+        static string List(List<Progress> followers) => string.Join(", ", followers.Select(each => each.Peer.Id));
     }
 
     /// <summary>Returns the configuration errors that keep this node out of the cluster; null if none do.</summary>

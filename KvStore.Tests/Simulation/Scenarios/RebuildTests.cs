@@ -254,6 +254,22 @@ public sealed class RebuildTests
         Assert.Contains("Replace its disk", Machines[1].Replica!.Status.Problem);
     }
 
+    [Theory]
+    [InlineData(false, "This leader cannot count on follower2, follower3, follower4, whose data is damaged or lost.")]
+    [InlineData(true, "Only 3 of 4 followers respond to this leader, so another node may have been elected: try "
+        + "follower1. This leader cannot count on follower2, follower3, follower4, whose data")]
+    public void A_leader_that_cannot_commit_tells_followers_without_data_from_silent_ones(
+        bool stopsFollower, string problem)
+    {
+        var cluster = new Scenario(nodeCount: 5);
+        Array.ForEach(["follower2", "follower3", "follower4"], name => RestartUnopenable(cluster, name));
+        cluster.Crash(stopsFollower ? ["follower1"] : []);
+
+        cluster.Wait(10);
+
+        Assert.StartsWith(problem, cluster.World.GetMachine("leader").Replica!.Status.Problem);
+    }
+
     [Fact]
     public void A_leader_with_a_full_disk_is_replaced_and_does_not_reopen_until_there_is_room()
     {

@@ -146,8 +146,8 @@ internal sealed class ClientReads(RedisConnection connection)
     /// <summary>Returns the error for a read that could not be confirmed.</summary>
     public static Reply DescribeUnconfirmed(ReadOutcome outcome) => Reply.Error(outcome == ReadOutcome.NotLeader
         ? "TRYAGAIN This node is no longer the leader, and cannot confirm the read. Send it to the new leader."
-        : "TRYAGAIN Too few followers respond to this leader to confirm the read, so another node may have been "
-            + "elected. Try again, or read a possibly stale value from a follower.");
+        : "TRYAGAIN Too few followers can confirm the read: they are down or lack their data, or another node has "
+            + "been elected. Try again, or read a possibly stale value from a follower.");
 
     /// <summary>Answers a read that could not be confirmed.</summary>
     /// <exception cref="LeadershipLostException">The client's proxy can repeat the read on the next leader.</exception>

@@ -92,19 +92,17 @@ internal sealed class ClusterDiagnosis(
             return DescribeLostQuorum(raft);
         }
 
-        var connected = CountConnectedPeers();
+        var withoutStore = raft.Followers
+            .Where(follower => follower is { LacksStore: true, Peer.IsConnected: true } && IsVoting(follower.Peer))
+            .Select(follower => follower.Peer.Id)
+            .ToList();
+        var usable = CountConnectedPeers() - withoutStore.Count;
         var writeQuorum = raft.Settings!.WriteQuorum;
-        if (connected >= writeQuorum)
-        {
-            var usable = connected - CountFollowersWithoutStore();
-            return usable >= writeQuorum
-                ? null
-                : $"{usable} of {raft.FollowerCount} followers are reachable and can open their data; {writeQuorum} "
-                    + "are needed to confirm a write. Start the nodes that are down, or lower the write quorum.";
-        }
-
-        return $"{connected} of {raft.FollowerCount} followers are reachable; {writeQuorum} are needed to confirm a "
-            + $"write. Start {ListDisconnectedPeers()}, or lower the write quorum.";
+        var condition = withoutStore is [] ? "are reachable" : "are reachable and can open their data";
+        return usable >= writeQuorum
+            ? null
+            : $"{usable} of {raft.FollowerCount} followers {condition}; {writeQuorum} are needed to confirm a write. "
+                + $"{DescribeRemedy(withoutStore)}, or lower the write quorum.";
     }
 
     private string DescribeMissingLeader()
@@ -134,11 +132,18 @@ internal sealed class ClusterDiagnosis(
         }
 
         var electionQuorum = Quorums.ForClusterSize(nodes).Election;
+        var noun = raft.Members.Any(member => member.Role == MemberRole.ReadReplica) ? "voters" : "nodes";
         if (reachable < electionQuorum)
         {
-            var noun = raft.Members.Any(member => member.Role == MemberRole.ReadReplica) ? "voters" : "nodes";
             return $"{reachable} of {nodes} {noun} are reachable; {electionQuorum} are needed to elect a leader. "
                 + $"Start {ListDisconnectedPeers()}.";
+        }
+
+        var withoutData = raft.Peers.Where(HasLostVote).Select(peer => peer.Id).ToList();
+        if (reachable - withoutData.Count < electionQuorum)
+        {
+            return $"{reachable - withoutData.Count} of {nodes} {noun} are reachable and have their data; "
+                + $"{electionQuorum} are needed to elect a leader. {DescribeRemedy(withoutData)}.";
         }
 
         return raft is { ClusterId.Length: > 0, LastIndex: 0, IsStoreListed: false }
@@ -150,9 +155,21 @@ internal sealed class ClusterDiagnosis(
     private string ListDisconnectedPeers() =>
         string.Join(", ", raft.Peers.Where(peer => !peer.IsConnected && IsVoting(peer)).Select(peer => peer.Id));
 
-    // A node that cannot open its store stays connected, but accepts no entries until it may rebuild.
-    private int CountFollowersWithoutStore() => raft.Followers.Count(
-        follower => follower is { Peer.IsConnected: true, IsDamaged: true, IsVoter: false } && IsVoting(follower.Peer));
+    // Rule 11: a vote counts only if it comes from the store that the configuration lists.
+    private bool HasLostVote(Peer peer) => peer is { IsConnected: true, StoreId.Length: > 0 }
+        && IsVoting(peer)
+        && raft.Members.Any(member => member.NodeId == peer.Id && member.StoreId != peer.StoreId);
+
+    private string DescribeRemedy(List<string> withoutData)
+    {
+        var damaged = $"{string.Join(", ", withoutData)} (see docs/how-to/repair-corruption.md)";
+        return (ListDisconnectedPeers(), withoutData) switch
+        {
+            (var down, []) => $"Start {down}",
+            ("", _) => $"Repair {damaged}",
+            (var down, _) => $"Start {down}, or repair {damaged}",
+        };
+    }
 
     private int CountConnectedPeers() => raft.Peers.Count(peer => peer.IsConnected && IsVoting(peer));
 

@@ -99,7 +99,8 @@ internal sealed class PendingWrites(RaftStatus raft, CommandQueue commands, Writ
     // Writes that cannot succeed with the remaining followers fail now instead of at their deadline.
     private void CompleteWithoutQuorum()
     {
-        var activeFollowers = raft.Peers.Count(peer => peer.Role.IsVoting && raft.IsActive(peer));
+        var activeFollowers = raft.Followers.Count(
+            follower => follower is { Peer.Role.IsVoting: true, LacksStore: false } && raft.IsActive(follower.Peer));
         CompleteWhere(
             write => write.RequiresCommit || write.WriteQuorum > activeFollowers,
             ClusterDiagnosis.DescribeLostQuorum(raft));

@@ -1,3 +1,4 @@
+using KvStore.Node.Execution;
 using KvStore.Node.Integrity;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
@@ -268,6 +269,50 @@ public sealed class RebuildTests
         cluster.Wait(10);
 
         Assert.StartsWith(problem, cluster.World.GetMachine("leader").Replica!.Status.Problem);
+    }
+
+    [Fact]
+    public void A_write_does_not_wait_for_followers_that_cannot_open_their_data()
+    {
+        var cluster = new Scenario(nodeCount: 5);
+        Array.ForEach(["follower2", "follower3", "follower4"], name => RestartUnopenable(cluster, name));
+        cluster.Wait(10);
+        var results = new List<WriteResult>();
+
+        cluster.Submit("leader", new SimulatedCommand(1, [("key", KeyOperation.Put)]), results.Add);
+        cluster.Wait(1);
+
+        Assert.Contains("whose data is damaged", Assert.IsType<WriteResult.Unknown>(Assert.Single(results)).Reason);
+    }
+
+    [Fact]
+    public void A_leader_below_the_write_quorum_names_the_followers_that_cannot_open_their_data()
+    {
+        var cluster = new Scenario(writeQuorum: 3);
+        Array.ForEach(["follower3", "follower4", "follower5"], name => RestartUnopenable(cluster, name));
+
+        cluster.Wait(10);
+
+        Assert.Equal(
+            "2 of 5 followers are reachable and can open their data; 3 are needed to confirm a write. Repair "
+                + "follower3, follower4, follower5 (see docs/how-to/repair-corruption.md), or lower the write quorum.",
+            cluster.World.GetMachine("leader").Replica!.Status.Problem);
+    }
+
+    [Fact]
+    public void A_node_without_a_leader_names_the_voters_that_cannot_vote()
+    {
+        var cluster = new Scenario(writeQuorum: 1, nodeCount: 3);
+        cluster.Crash("leader", "follower1", "follower2");
+        cluster.World.GetMachine("follower2").Disk.Defects.IsUnopenable = true;
+        Array.ForEach(["follower1", "follower2"], cluster.Start);
+
+        cluster.Wait(10);
+
+        Assert.Equal(
+            "1 of 3 nodes are reachable and have their data; 2 are needed to elect a leader. Start leader, or repair "
+                + "follower2 (see docs/how-to/repair-corruption.md).",
+            cluster.World.GetMachine("follower1").Replica!.Status.Problem);
     }
 
     [Fact]

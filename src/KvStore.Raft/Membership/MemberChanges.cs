@@ -76,8 +76,8 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
     {
         if (leader.HasLostQuorum)
         {
-            return RefuseForHealth("The leader reaches too few voters to commit a membership change. Start the nodes "
-                + "that are down first.");
+            return RefuseForHealth("Too few voters respond and have their data to commit a membership change. "
+                + "'kvstore status' shows which to start or repair.");
         }
 
         // A transfer that starts in the same step does not revoke the acceptance.

@@ -40,6 +40,9 @@ public sealed class Progress
     /// <summary>Whether the follower's last response reported a damaged store (Rule 20).</summary>
     public bool IsDamaged => LastResponse is { IsDamaged: true };
 
+    /// <summary>Whether the follower cannot open its store. It responds, but accepts no entries (Rule 20).</summary>
+    public bool LacksStore => IsDamaged && !IsStoreListed;
+
     /// <summary>The store that <see cref="MatchIndex"/> refers to.</summary>
     internal string StoreId { get; set; } = "";
 

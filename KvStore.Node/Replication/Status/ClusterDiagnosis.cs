@@ -146,7 +146,8 @@ internal sealed class ClusterDiagnosis(
                 + $"{electionQuorum} are needed to elect a leader. {DescribeRemedy(withoutData)}.";
         }
 
-        return raft is { ClusterId.Length: > 0, LastIndex: 0, IsStoreListed: false }
+        var hasCluster = raft.ClusterId.Length > 0 || raft.Peers.Any(peer => peer.CommitIndex > 0);
+        return hasCluster && raft is { LastIndex: 0, IsStoreListed: false }
             ? "The cluster has no leader, and this node is empty, so it waits for the others to elect one. If they "
                 + "have lost their data too, see docs/how-to/restore-a-cluster.md."
             : "The cluster has no leader; an election is in progress.";
@@ -155,10 +156,12 @@ internal sealed class ClusterDiagnosis(
     private string ListDisconnectedPeers() =>
         string.Join(", ", raft.Peers.Where(peer => !peer.IsConnected && IsVoting(peer)).Select(peer => peer.Id));
 
-    // Rule 11: a vote counts only if it comes from the store that the configuration lists.
-    private bool HasLostVote(Peer peer) => peer is { IsConnected: true, StoreId.Length: > 0 }
-        && IsVoting(peer)
-        && raft.Members.Any(member => member.NodeId == peer.Id && member.StoreId != peer.StoreId);
+    // Rule 11: a vote counts only if it comes from the store that the configuration lists. This node cannot tell
+    // if it has no configuration yet, or if the peer may know a later one.
+    private bool HasLostVote(Peer peer) => peer is { IsConnected: true, StoreId.Length: > 0, Role.IsVoting: true }
+        && peer.CommitIndex <= raft.LastIndex
+        && raft.Members.FirstOrDefault(member => member.NodeId == peer.Id) is { StoreId: [_, ..] listed }
+        && listed != peer.StoreId;
 
     private string DescribeRemedy(List<string> withoutData)
     {

@@ -316,6 +316,36 @@ public sealed class RebuildTests
     }
 
     [Fact]
+    public void Empty_nodes_that_cannot_elect_the_one_with_data_say_that_they_are_empty()
+    {
+        var cluster = new Scenario(writeQuorum: 1, nodeCount: 3);
+        cluster.Crash("leader");
+        Array.ForEach(["follower1", "follower2"], cluster.RestartWithEmptyDisk);
+        cluster.Start("leader");
+
+        cluster.Wait(10);
+
+        Assert.Contains("Repair follower1, follower2 (", cluster.World.GetMachine("leader").Replica!.Status.Problem);
+        Assert.Contains("this node is empty", cluster.World.GetMachine("follower1").Replica!.Status.Problem);
+    }
+
+    [Fact]
+    public void A_node_that_has_missed_a_rebuild_does_not_take_the_new_store_for_a_lost_one()
+    {
+        var cluster = new Scenario(nodeCount: 5);
+        cluster.Crash("follower1");
+        cluster.RestartWithEmptyDisk("follower2");
+        cluster.WaitUntil(() => cluster.GetRaft("follower2").IsVoter);
+        cluster.Crash("leader", "follower4");
+        RestartUnopenable(cluster, "follower3");
+        cluster.Start("follower1");
+
+        cluster.Wait(10);
+
+        Assert.Contains("repair follower3 (", cluster.World.GetMachine("follower1").Replica!.Status.Problem);
+    }
+
+    [Fact]
     public void A_leader_with_a_full_disk_is_replaced_and_does_not_reopen_until_there_is_room()
     {
         Machines[0].Disk.Defects.IsFull = true;

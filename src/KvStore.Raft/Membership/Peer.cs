@@ -59,7 +59,7 @@ public sealed class Peer
     internal TimeSpan FailedAt { get; set; }
 
     /// <summary>The commit index in the peer's last message.</summary>
-    internal long CommitIndex { get; set; }
+    public long CommitIndex { get; internal set; }
 
     /// <summary>When a non-member is next sent <see cref="NotMember"/>.</summary>
     internal TimeSpan NextNoticeAt { get; set; }

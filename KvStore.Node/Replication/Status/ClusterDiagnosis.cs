@@ -150,7 +150,8 @@ internal sealed class ClusterDiagnosis(
         return hasCluster && raft is { LastIndex: 0, IsStoreListed: false }
             ? "The cluster has no leader, and this node is empty, so it waits for the others to elect one. If they "
                 + "have lost their data too, see docs/how-to/restore-a-cluster.md."
-            : "The cluster has no leader; an election is in progress.";
+            : "The cluster has no leader, and is trying to elect one. If this persists, start the nodes that are down, "
+                + "and see docs/how-to/repair-corruption.md.";
     }
 
     private string ListDisconnectedPeers() =>

@@ -58,7 +58,7 @@ public enum InjectedBug
     CaughtUpLearnerCounts,
 
     /// <summary>A learner counts as a voter before the entry that promotes it is committed.</summary>
-    [Mutation("ConfigAt([[BUG ? state.LastIndex : ]]state.CommitIndex); foreach (var follower in followers)")]
+    [Mutation("ConfigAt([[BUG ? state.LastIndex : ]]Math.Max(state.CommitIndex, follower.ProbedCommitIndex))")]
     PromotionCountsBeforeCommit,
 
     /// <summary>A follower adopts the leader's commit index before it truncates its conflicting entries.</summary>

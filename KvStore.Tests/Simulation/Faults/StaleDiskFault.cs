@@ -60,7 +60,8 @@ internal static class StaleDiskFault
         });
     }
 
-    private static bool HasCommitted(Machine machine, LogPosition position) =>
-        machine is { HasIntactStore: true, Replica.Raft: { CommitIndex: > 0 } raft }
-        && !raft.Terms.PositionAt(raft.CommitIndex).IsOlderThan(position);
+    /// <summary>Whether a node has committed an entry at or after a position, and has that entry on its disk.</summary>
+    public static bool HasCommitted(Machine machine, LogPosition position) =>
+        machine is { HasIntactStore: true, Replica.Raft: { CommitIndex: > 0, PersistedIndex: > 0 } raft }
+        && !raft.Terms.PositionAt(Math.Min(raft.CommitIndex, raft.PersistedIndex)).IsOlderThan(position);
 }

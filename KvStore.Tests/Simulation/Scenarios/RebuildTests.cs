@@ -345,6 +345,23 @@ public sealed class RebuildTests
         Assert.Contains("repair follower3 (", cluster.World.GetMachine("follower1").Replica!.Status.Problem);
     }
 
+    /// <summary>Seed 103225884 with shards: a disk was rolled back, and its vote was known to only one other.</summary>
+    [Fact]
+    public void An_entry_that_a_full_disk_has_refused_does_not_make_the_rollback_of_another_disk_safe()
+    {
+        _cluster.Partition("leader follower2 follower3 follower4 follower5 | follower1");
+        _cluster.Write("leader");
+        var position = _cluster.GetRaft("leader").State.Log.LastPosition;
+        Machines[1].Disk.Defects.IsFull = true;
+
+        _cluster.Heal();
+        _cluster.WaitUntil(() => _cluster.GetRaft("follower1").IsHalted);
+
+        Assert.Equal(position.Index, _cluster.GetRaft("follower1").CommitIndex);
+        Assert.False(StaleDiskFault.HasCommitted(Machines[1], position));
+        Assert.True(StaleDiskFault.HasCommitted(Machines[0], position));
+    }
+
     [Fact]
     public void A_leader_with_a_full_disk_is_replaced_and_does_not_reopen_until_there_is_room()
     {

@@ -12,7 +12,8 @@ internal sealed class LogFetch(RaftState state, ElectionTimer timer, Election el
 {
     private readonly Dictionary<Peer, FetchRequest> _pendingRequests = [];
 
-    private bool IsLeaderless => !state.HasActiveLeader && state.Leader is null;
+    // A candidate keeps the log with which it has asked for votes. Other entries could change who the voters are.
+    private bool MayChangeLog => state is { HasActiveLeader: false, Leader: null, IsCandidate: false };
 
     /// <summary>Keeps a request for the end of the step, because other messages may still change the log.</summary>
     public void HandleFetchRequest(Peer peer, FetchRequest request) => _pendingRequests[peer] = request;
@@ -65,7 +66,7 @@ internal sealed class LogFetch(RaftState state, ElectionTimer timer, Election el
             OnLogReplaced(chunk.Terms![^1].Term, peer);
         }
 
-        if (!IsLeaderless)
+        if (!MayChangeLog)
         {
             return;
         }
@@ -111,9 +112,9 @@ internal sealed class LogFetch(RaftState state, ElectionTimer timer, Election el
         }
     }
 
-    // A response is stale if a leader has appeared or the local log has changed since the request.
+    // A response is stale if, since the request, a leader has appeared, a campaign has begun or the log has changed.
     private bool IsStillNeeded(LogPosition requesterPosition) =>
-        IsLeaderless && requesterPosition == state.Log.LastPosition;
+        MayChangeLog && requesterPosition == state.Log.LastPosition;
 
     // Adopts the term of the fetched log. A leader that this node still follows has to probe it again.
     private void OnLogReplaced(long lastTerm, Peer source)

@@ -112,7 +112,7 @@ internal sealed class LogFetch(RaftState state, ElectionTimer timer, Election el
         }
     }
 
-    // A response is stale if, since the request, a leader has appeared, a campaign has begun or the log has changed.
+    // A response is stale if the node now has a leader or is a candidate, or if its log has changed since the request.
     private bool IsStillNeeded(LogPosition requesterPosition) =>
         MayChangeLog && requesterPosition == state.Log.LastPosition;
 

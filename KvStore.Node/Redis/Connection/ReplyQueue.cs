@@ -31,13 +31,17 @@ internal sealed class ReplyQueue(
     /// <summary>The size of the pending requests and replies at which the queue <see cref="IsFull"/>.</summary>
     public const int MaxPendingBytes = 4 << 20;
 
+    /// <summary>
+    /// How many times longer the queue can become. A pipeline advances by one full queue per round trip to the quorum,
+    /// so the queue grows with that round trip.
+    /// </summary>
+    public const int MaxWindowFactor = 16;
+
     private const int MaxPendingCount = 1_000;
     private const int PendingOverheadBytes = 512; // An estimate of the objects of a command in flight.
     private const int SuppressForever = int.MaxValue;
 
-    // A pipeline advances by one full queue per round trip to the quorum. The queue is this much longer at most, and
-    // grows by its size for each step of that round trip, in which a node executes about as many commands.
-    private const int MaxWindowFactor = 16;
+    // The queue grows by its size for each such step of the round trip, in which a node executes as many commands.
     private static readonly TimeSpan WindowStep = TimeSpan.FromMilliseconds(5);
 
     private readonly Queue<PendingReply> _pending = new();

@@ -145,7 +145,8 @@ public sealed class LargeReplyTests(TwoNodeCluster shared) : IClassFixture<TwoNo
 
         static Reply Read(Transaction txn, Arguments request)
         {
-            var value = new byte[ReplyQueue.MaxPendingBytes + 1];
+            // The window grows with the quorum's round trip, so on a slow machine it can be at its widest.
+            var value = new byte[ReplyQueue.MaxWindowFactor * ReplyQueue.MaxPendingBytes];
             txn.Budget.ChargeRead(value.Length);
             return value;
         }

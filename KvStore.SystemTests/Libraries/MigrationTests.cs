@@ -69,8 +69,11 @@ public sealed class MigrationTests(ITestOutputHelper output)
     private static async Task WaitForJobsAsync(int source, int server, Task failure)
     {
         var goal = await CountRunsAsync(source) + JobsPerStep;
-        await Eventually.IsTrueAsync(
-            $"{goal} jobs to have run", async () => failure.IsCompleted || await CountRunsAsync(server) >= goal);
+        await Eventually.WaitForAsync(
+            () => CountRunsAsync(server),
+            count => failure.IsCompleted || count >= goal,
+            count => $"{count} jobs",
+            $"{goal} jobs to have run");
     }
 
     private static async Task<int> CountRunsAsync(int port) =>

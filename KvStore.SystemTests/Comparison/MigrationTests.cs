@@ -49,9 +49,9 @@ public sealed class MigrationTests(FlushableCluster cluster)
         await using var server = await RedisServer.StartAsync(Prerequisites.FindProgram("redis-server"));
         var port = cluster.GetRedisPort("leader");
         await using var from = await ConnectionMultiplexer.ConnectAsync(
-            $"127.0.0.1:{(isFromRedis ? server.Port : port)},asyncTimeout=60000");
+            $"127.0.0.1:{(isFromRedis ? server.Port : port)},syncTimeout=60000");
         await using var to = await ConnectionMultiplexer.ConnectAsync(
-            $"127.0.0.1:{(isFromRedis ? port : server.Port)},asyncTimeout=60000");
+            $"127.0.0.1:{(isFromRedis ? port : server.Port)},syncTimeout=60000");
         var source = from.GetDatabase();
         var target = to.GetDatabase();
         await source.KeyDeleteAsync("idmp");

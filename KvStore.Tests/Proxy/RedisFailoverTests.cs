@@ -98,7 +98,7 @@ public sealed class RedisFailoverTests
         await silent.SendAsync("CLIENT REPLY OFF\r\nINCR silent\r\n"u8.ToArray());
         RedisClient[] writers = [await test.ConnectAsync(), await test.ConnectAsync("SELECT 1")];
         await using var multiplexer = await ConnectionMultiplexer.ConnectAsync(
-            $"127.0.0.1:{test.Proxy.RedisPort},asyncTimeout=60000,connectTimeout=60000");
+            $"127.0.0.1:{test.Proxy.RedisPort},syncTimeout=60000,connectTimeout=60000");
 
         var transfers = TransferAsync();
         await Task.WhenAll([transfers, PublishAsync(), UseMultiplexerAsync(), .. writers.Select(IncrementAsync)]);

@@ -45,7 +45,7 @@ public sealed class ShardReaderTests
         Assert.Equal($"-MOVED 15495 {second.RedisAddress}", await reader.ExecuteAsync("GET a"));
         Assert.StartsWith("-READONLY", await reader.ExecuteAsync("FLUSHALL"));
 
-        await using var redis = await ConnectionMultiplexer.ConnectAsync($"{second.RedisAddress},asyncTimeout=90000");
+        await using var redis = await ConnectionMultiplexer.ConnectAsync($"{second.RedisAddress},syncTimeout=90000");
         var database = redis.GetDatabase();
         await database.StringSetAsync("b", "1");
         var value = await Eventually.SucceedsAsync(() => database.StringGetAsync("b", CommandFlags.DemandReplica));

@@ -40,7 +40,7 @@ public sealed class ShardedClusterTests(ThreeShards shards) : IClassFixture<Thre
     [Fact]
     public async Task A_cluster_client_counts_exactly_through_a_failover_and_in_a_numbered_database()
     {
-        await using var redis = await ConnectionMultiplexer.ConnectAsync($"{Third.RedisAddress},asyncTimeout=90000");
+        await using var redis = await ConnectionMultiplexer.ConnectAsync($"{Third.RedisAddress},syncTimeout=90000");
         var failureCount = 0;
         redis.ConnectionFailed += (_, _) => Interlocked.Increment(ref failureCount);
         var failover = FailOverAsync();

@@ -22,7 +22,7 @@ public sealed class ClusterClientTests(ITestOutputHelper output) : IAsyncLifetim
     [Fact]
     public async Task Counters_on_all_shards_have_no_error_gap_or_closed_connection_through_30_kills()
     {
-        await using var redis = await ConnectionMultiplexer.ConnectAsync($"{Seed.RedisAddress},asyncTimeout=60000");
+        await using var redis = await ConnectionMultiplexer.ConnectAsync($"{Seed.RedisAddress},syncTimeout=60000");
         var failureCount = 0;
         redis.ConnectionFailed += (_, _) => Interlocked.Increment(ref failureCount);
         var kills = KillAsync();

@@ -28,8 +28,8 @@ public sealed class ReshardingTests(ITestOutputHelper output) : IAsyncLifetime
     {
         var seed = _shards.Primaries[0];
         await _shards.StartAsync(2..);
-        await using var first = await ConnectionMultiplexer.ConnectAsync($"{seed.RedisAddress},asyncTimeout=60000");
-        await using var second = await ConnectionMultiplexer.ConnectAsync($"{seed.RedisAddress},asyncTimeout=60000");
+        await using var first = await ConnectionMultiplexer.ConnectAsync($"{seed.RedisAddress},syncTimeout=60000");
+        await using var second = await ConnectionMultiplexer.ConnectAsync($"{seed.RedisAddress},syncTimeout=60000");
         var database = first.GetDatabase();
         var ballast = Enumerable.Range(0, 20_000).Select(number => $"ballast{number}").ToList();
         await Task.WhenAll(ballast.Select(

@@ -23,7 +23,7 @@ public sealed class TlsTests : IDisposable
         {
             Ssl = true,
             ConnectTimeout = 60_000,
-            AsyncTimeout = 60_000,
+            SyncTimeout = 60_000,
             EndPoints = { { Host, cluster.GetRedisPort("leader") } },
         };
         options.TrustIssuer(_authority.CaCertificateFile);

@@ -36,7 +36,7 @@ public sealed class LinearizableReadTests
         var options = new ConfigurationOptions
         {
             EndPoints = { new IPEndPoint(IPAddress.Loopback, cluster.GetRedisPort("leader")) },
-            AsyncTimeout = 60_000,
+            SyncTimeout = 60_000,
         };
         await using var application = await ConnectionMultiplexer.ConnectAsync(options);
         var database = application.GetDatabase();

@@ -138,7 +138,7 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
         {
             EndPoints = { { "127.0.0.1", cluster.GetRedisPort("leader") } },
             ConnectTimeout = 60_000,
-            AsyncTimeout = 60_000,
+            SyncTimeout = 60_000,
         };
         using var connection = await ConnectionMultiplexer.ConnectAsync(options);
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));

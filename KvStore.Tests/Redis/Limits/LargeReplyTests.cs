@@ -58,6 +58,7 @@ public sealed class LargeReplyTests(TwoNodeCluster shared) : IClassFixture<TwoNo
         var command = SubmitLargeRead(connection);
         await connection.Replies.OldestCompletion;
         Assert.True(connection.Replies.IsFull);
+        Assert.False(IsLongRunning(command));
         await connection.Replies.WriteOldestAsync();
 
         await Eventually.IsTrueAsync("the command to be collected", () =>
@@ -137,6 +138,9 @@ public sealed class LargeReplyTests(TwoNodeCluster shared) : IClassFixture<TwoNo
     }
 
     [MethodImpl(MethodImplOptions.NoInlining)]
+    private static bool IsLongRunning(WeakReference command) => ((SubmittedCommand)command.Target!).IsLongRunning;
+
+    [MethodImpl(MethodImplOptions.NoInlining)]
     private static WeakReference SubmitLargeRead(RedisConnection connection)
     {
         var command = new SubmittedCommand(connection, "get", isWrite: false, key: default, Read, request: default);
@@ -147,7 +151,9 @@ public sealed class LargeReplyTests(TwoNodeCluster shared) : IClassFixture<TwoNo
         {
             // The window grows with the quorum's round trip, so on a slow machine it can be at its widest.
             var value = new byte[ReplyQueue.MaxWindowFactor * ReplyQueue.MaxPendingBytes];
-            txn.Budget.ChargeRead(value.Length);
+
+            // ChargeRead would also cost steps, and a long-running command fills the queue whatever its size.
+            txn.Budget.RemainingReadBytes -= value.Length;
             return value;
         }
     }

@@ -65,15 +65,19 @@ public sealed class MigrationTests(ITestOutputHelper output)
     private static Task<string> RunScriptAsync(int port, string mode) => ExternalScript.RunToEndAsync(
         "Failovers/bullmq_move.js", [mode], $"redis://127.0.0.1:{port}", TimeSpan.FromMinutes(10));
 
-    // Waits until a server knows of more jobs than the source has run so far.
+    // Waits until a server knows of more jobs than the source has run so far. The jobs are enqueued one by one, at the
+    // pace of the machine, so the deadline applies to a standstill and not to the whole step.
     private static async Task WaitForJobsAsync(int source, int server, Task failure)
     {
         var goal = await CountRunsAsync(source) + JobsPerStep;
-        await Eventually.WaitForAsync(
-            () => CountRunsAsync(server),
-            count => failure.IsCompleted || count >= goal,
-            count => $"{count} jobs",
-            $"{goal} jobs to have run");
+        for (var seen = 0; seen < goal && !failure.IsCompleted;)
+        {
+            seen = await Eventually.WaitForAsync(
+                () => CountRunsAsync(server),
+                count => count > seen || failure.IsCompleted,
+                count => $"{count} jobs",
+                $"more than {seen} of {goal} jobs to have run");
+        }
     }
 
     private static async Task<int> CountRunsAsync(int port) =>

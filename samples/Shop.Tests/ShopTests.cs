@@ -87,7 +87,7 @@ public sealed partial class ShopTests
         client.AddRedisClient("cache", configureOptions: options =>
         {
             Assert.True(options is { Ssl: true, Password.Length: > 0, DefaultDatabase: 1 });
-            options.ConnectTimeout = options.AsyncTimeout = 60_000;
+            options.ConnectTimeout = options.SyncTimeout = 60_000;
             options.CertificateValidation += (_, remote, _, _) => remote?.GetCertHashString() == certificate.Thumbprint;
         });
         using var host = client.Build();

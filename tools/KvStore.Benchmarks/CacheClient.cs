@@ -32,7 +32,7 @@ internal sealed class CacheClient(
         return new(await OpenAsync(server), reader is null ? null : await OpenAsync(reader), keyCount, valueBytes);
 
         static Task<ConnectionMultiplexer> OpenAsync(IPEndPoint endPoint) =>
-            ConnectionMultiplexer.ConnectAsync($"{endPoint},allowAdmin=true,asyncTimeout=60000");
+            ConnectionMultiplexer.ConnectAsync($"{endPoint},allowAdmin=true,syncTimeout=60000");
     }
 
     /// <summary>Fills the cache with the given number of keys, and makes their size its limit.</summary>

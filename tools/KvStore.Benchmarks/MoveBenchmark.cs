@@ -23,7 +23,7 @@ internal sealed class MoveBenchmark(IAnsiConsole console, BenchSettings settings
     {
         await pair.StartAsync(cancellationToken);
         await using var redis =
-            await ConnectionMultiplexer.ConnectAsync($"{pair.Shards[0].RedisEndPoint},asyncTimeout=60000");
+            await ConnectionMultiplexer.ConnectAsync($"{pair.Shards[0].RedisEndPoint},syncTimeout=60000");
         await MeasureOrderAsync(redis.GetDatabase(), cancellationToken);
         console.WriteLine($"Loading {settings.Keys:N0} keys of {settings.ValueBytes:N0} bytes");
         var watch = Stopwatch.StartNew();

@@ -5,6 +5,7 @@ const Redis = require('ioredis');
 
 const connect = () => new Redis(process.env.KVSTORE_URL, { maxRetriesPerRequest: null });
 const client = connect();
+client.on('close', () => { throw new Error('The connection closed.'); }); // Also ends the script after a failed test.
 const enqueues = process.argv[2] === 'enqueue';
 
 async function run() {

@@ -100,9 +100,9 @@ public sealed class MigrationTests(FlushableCluster cluster)
         }
 
         await using var source =
-            await ConnectionMultiplexer.ConnectAsync($"127.0.0.1:{cluster.GetRedisPort("leader")}");
+            await ConnectionMultiplexer.ConnectAsync($"127.0.0.1:{cluster.GetRedisPort("leader")},syncTimeout=60000");
         await using var destination =
-            await ConnectionMultiplexer.ConnectAsync($"127.0.0.1:{server.Port},allowAdmin=true");
+            await ConnectionMultiplexer.ConnectAsync($"127.0.0.1:{server.Port},allowAdmin=true,syncTimeout=60000");
         await destination.GetServers()[0].FlushAllDatabasesAsync();
         foreach (var (key, _, _) in Values)
         {

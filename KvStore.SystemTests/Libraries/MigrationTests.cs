@@ -66,7 +66,7 @@ public sealed class MigrationTests(ITestOutputHelper output)
         "Failovers/bullmq_move.js", [mode], $"redis://127.0.0.1:{port}", TimeSpan.FromMinutes(10));
 
     // Waits until a server knows of more jobs than the source has run so far. The jobs are enqueued one by one, at the
-    // pace of the machine, so the deadline applies to a standstill and not to the whole step.
+    // pace of the machine, so the deadline applies to a standstill. The script's timeout limits the whole move.
     private static async Task WaitForJobsAsync(int source, int server, Task failure)
     {
         var goal = await CountRunsAsync(source) + JobsPerStep;

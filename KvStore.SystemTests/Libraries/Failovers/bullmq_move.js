@@ -5,8 +5,10 @@ const Redis = require('ioredis');
 
 const connect = () => new Redis(process.env.KVSTORE_URL, { maxRetriesPerRequest: null });
 const client = connect();
-client.on('close', () => { throw new Error('The connection closed.'); }); // Also ends the script after a failed test.
 const enqueues = process.argv[2] === 'enqueue';
+
+// The connection must survive a failover. This also ends the script when a failed test stops the servers.
+client.on('close', () => { throw new Error('The connection closed.'); });
 
 async function run() {
   const queue = new Queue('numbers', { connection: connect() });

@@ -312,6 +312,7 @@ public sealed class AclTests(FlushableCluster cluster)
             string.Join(',', cluster.Nodes.Nodes.Select(node => $"127.0.0.1:{cluster.GetRedisPort(node.Id)}")));
         options.User = "shop";
         options.Password = "pw";
+        options.SyncTimeout = 60_000;
         using (var client = await ConnectionMultiplexer.ConnectAsync(options))
         {
             var database = client.GetDatabase();

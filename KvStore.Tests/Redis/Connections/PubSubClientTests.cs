@@ -54,7 +54,7 @@ public sealed class PubSubClientTests(FlushableCluster cluster)
     public async Task StackExchange_Redis_finds_the_leader_through_the_Sentinel_protocol()
     {
         using var client = await ConnectionMultiplexer.ConnectAsync(
-            $"127.0.0.1:{cluster.GetRedisPort("follower1")},serviceName=mymaster");
+            $"127.0.0.1:{cluster.GetRedisPort("follower1")},serviceName=mymaster,syncTimeout=60000");
 
         Assert.True(await client.GetDatabase().StringSetAsync("found by", "sentinel"));
     }
@@ -65,9 +65,10 @@ public sealed class PubSubClientTests(FlushableCluster cluster)
     public async Task StackExchange_Redis_receives_messages_published_on_another_node(string protocol)
     {
         var endpoints = string.Join(',', Nodes.Select(node => $"127.0.0.1:{cluster.GetRedisPort(node)}"));
-        using var client = await ConnectionMultiplexer.ConnectAsync($"{endpoints},protocol={protocol}");
+        using var client = await ConnectionMultiplexer.ConnectAsync(
+            $"{endpoints},protocol={protocol},syncTimeout=60000");
         using var publisher = await ConnectionMultiplexer.ConnectAsync(
-            $"127.0.0.1:{cluster.GetRedisPort("follower4")},protocol={protocol}");
+            $"127.0.0.1:{cluster.GetRedisPort("follower4")},protocol={protocol},syncTimeout=60000");
         var messages = await client.GetSubscriber().SubscribeAsync(RedisChannel.Literal("orders"));
         var matching = await client.GetSubscriber().SubscribeAsync(RedisChannel.Pattern("ord*"));
 

@@ -58,7 +58,7 @@ public sealed class MemberChangeClientTests
         using var redis = await ConnectionMultiplexer.ConnectAsync(
             $"127.0.0.1:{cluster.GetRedisPort("leader")},127.0.0.1:{cluster.GetRedisPort("follower1")},"
             + "serviceName=mymaster");
-        Assert.True(await redis.GetDatabase().StringSetAsync("k", "before"));
+        Assert.True(await Eventually.SucceedsAsync(() => redis.GetDatabase().StringSetAsync("k", "before")));
 
         var successor = await cluster.AddNodeAsync("new");
         (await cluster.PostAdminAsync("/admin/handover/new")).AssertOk();

@@ -53,16 +53,19 @@ internal sealed class FailoverCluster(ITestOutputHelper output) : IAsyncDisposab
         await Nodes.DisposeAsync();
     }
 
+    // Does not wait for the followers. Of two nodes that claim to lead, the one with the later term does.
     private async Task<ProcessNode> WaitForLeaderAsync()
     {
         ProcessNode? leader = null;
+        var term = 0L;
         await Eventually.IsTrueAsync("a leader", async () =>
         {
             foreach (var node in Nodes.RunningNodes)
             {
-                if ((await node.GetJsonAsync("/")).GetString("role") == "leader")
+                var info = await node.GetJsonAsync("/");
+                if (info.GetString("role") == "leader" && info.GetInt64("term") > term)
                 {
-                    leader = node;
+                    (leader, term) = (node, info.GetInt64("term"));
                 }
             }
 

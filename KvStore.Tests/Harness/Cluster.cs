@@ -54,7 +54,9 @@ public abstract class Cluster<TNode>
     }
 
     /// <summary>Waits until some node is the leader of all the others, and returns that node.</summary>
-    public Task<TNode> WaitForLeaderAsync() => FindLeaderAsync((status, _) => LeadsHealthyFollowers(status));
+    /// <remarks>A frozen leader that resumes reports healthy followers until it hears of its successor.</remarks>
+    public Task<TNode> WaitForLeaderAsync() => FindLeaderAsync((status, all) => LeadsHealthyFollowers(status)
+        && !all.Any(other => other.GetString("role") == "leader" && other.GetInt64("term") > status.GetInt64("term")));
 
     /// <summary>Waits until all nodes agree on a leader that reports them all healthy, and returns it.</summary>
     /// <param name="requireCaughtUp">Whether the followers must have no lag. Pass false while clients write.</param>

@@ -260,7 +260,7 @@ services:
         limits:
           memory: ${MEMORY_LIMIT:-1G}
   dashboard:
-    image: mcr.microsoft.com/dotnet/aspire-dashboard:13.6
+    image: mcr.microsoft.com/dotnet/aspire-dashboard:17.0
     environment:
       DASHBOARD__OTLP__SUPPRESSUNSECUREDMESSAGE: "true"
       ASPIRE_DASHBOARD_FILE_CONFIG_DIRECTORY: /dashboard

@@ -71,13 +71,15 @@ ports_free() {
   done
 }
 
-# run_tests SECONDS [ARGUMENTS...]: runs `dotnet test`, and adds its results to the totals. A skipped test is a failure,
-# because every test can run on Linux. For another platform, `counted=executed run_tests` leaves skipped tests out.
-run_tests() {
+# run_tests SECONDS [ARGUMENTS...]: runs `dotnet test`, and adds its results to the totals.
+run_tests() { count_tests "$1" dotnet test "${@:2}"; }
+
+# count_tests SECONDS COMMAND...: the command takes xUnit's options. A skipped test is a failure, because every test can
+# run on Linux. For another platform, `counted=executed count_tests` leaves skipped tests out.
+count_tests() {
   local results code report total=0 succeeded=0
   results=$(mktemp -d "$work/results.XXXXXX")
-  timeout --kill-after=20 "$1" dotnet test "${@:2}" --logger trx --results-directory "$results" </dev/null |
-    tee "$work/tests.log"
+  timeout --kill-after=20 "$@" --report-xunit-trx --results-directory "$results" </dev/null | tee "$work/tests.log"
   code=$?
   for report in "$results"/*.trx; do
     [[ -f $report ]] || continue
@@ -89,7 +91,7 @@ run_tests() {
   failed=$((failed + total - succeeded))
   ((code == 0 && total > 0 && succeeded == total))
   check $? "dotnet test ran and passed all $total tests" \
-    "exit code $code"$'\n'"$(grep -A 8 -E '^  (Failed|Skipped) ' "$work/tests.log" | cut -c 1-300)"
+    "exit code $code"$'\n'"$(grep -A 8 -E '^(failed|skipped) ' "$work/tests.log" | cut -c 1-300)"
 }
 
 trx_counter() { sed -n "s/.*<Counters.* $2=\"\([0-9]*\)\".*/\1/p" "$1" | head -n 1; }

@@ -47,8 +47,9 @@ expect() {
 
 start_application() {
   shop=$(grep -o -m 1 'http://localhost:[0-9]*' "$application/Shop/Properties/launchSettings.json")
-  start_job application 900 env -C "$application" \
-    bash -c "$(page=tutorials/aspire.md block 'Write a key' 2)" # The tutorial goes on if the certificate is not trusted.
+  # The tutorial goes on if the certificate is not trusted. `script` gives the Aspire CLI a terminal.
+  start_job application 900 env -C "$application" SHELL=bash \
+    script --quiet --flush --command "$(page=tutorials/aspire.md block 'Write a key' 2)" /dev/null
   eventually 400 shop_is_healthy
   local code=$?
   check $code "the application starts" "$(log_tail application)"
@@ -86,7 +87,7 @@ signal_leader() {
 
 # `dotnet new install` needs a feed that it can search. Behind a mirror that only serves packages, a restore gets the file.
 install_templates() {
-  local package=${1##* } # Such as Aspire.ProjectTemplates@13.6.5
+  local package=${1##* } # Such as Aspire.ProjectTemplates@17.0.0
   timeout 300 bash -c "$1" &>/dev/null && return
   run_commands "$work" "the templates are installed from a file" \
     "dotnet package download $package --output templates && dotnet new install templates/*/*/*.nupkg"
@@ -99,11 +100,12 @@ follow_tutorial() {
   commands=$(block 'Create the application')
   install_templates "$(head -n 1 <<<"$commands")" || return
   run_commands "$application" 'Create the application' "$(tail -n +2 <<<"${commands/VERSION/$version}")" || return
-  sed -i "s|<AspireUseCliBundle>.*|$(block 'Create the application' 2)|" "$application/Shop.AppHost/Shop.AppHost.csproj"
   block 'Add the cluster' >"$app_host"
   block 'Write a key' >"$program"
   start_application || return
   expect / 1 "the first write succeeds"
+  eventually 60 grep -q 'KvStore is ready' "$work/application.log"
+  check $? "the terminal shows the cluster's addresses" "$(log_tail application)"
   signal_leader KILL
   expect / 2 "the count goes on after a crash"
   stop_application
@@ -115,7 +117,7 @@ follow_tutorial() {
 
 follow_cache_guide() {
   local page=how-to/use-as-a-cache.md
-  replace_statement "$app_host" builder.AddProject "$(block 'Set a limit and a policy')"
+  replace_statement "$app_host" builder.AddDotnetProject "$(block 'Set a limit and a policy')"
   replace_statement "$program" builder.AddRedisClient "$(block 'Set a limit and a policy' 2)"
   add_route 'app.MapGet("/cache", ([FromKeyedServices("cache")] IConnectionMultiplexer cache) =>
     cache.GetDatabase().StringIncrementAsync("visitors"));'
@@ -136,7 +138,7 @@ follow_test_guide() {
     check $? "$page: $heading"
   done
 
-  run_tests 1500 "$application/Shop.Tests"
+  count_tests 1500 env -C "$application/Shop.Tests" dotnet test
 }
 
 compose() { timeout 300 env -C "$application/deploy" docker compose "$@"; }

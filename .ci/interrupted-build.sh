@@ -7,15 +7,15 @@ published=$programs/$runtime
 # A signal, and the file at whose appearance it is sent. INT is Ctrl+C.
 kill_points=(
   [1]="KILL src/KvStore.Client/obj/project.assets.json"
-  [2]="KILL src/KvStore.Hosting/obj/Debug/net10.0/KvStore.Hosting.dll"
+  [2]="KILL src/KvStore.Hosting/obj/Debug/net11.0/KvStore.Hosting.dll"
   [3]="INT KvStore.Node/obj/project.assets.json"
-  [4]="KILL src/KvStore.Storage/obj/Debug/net10.0/KvStore.Storage.dll"
-  [5]="KILL KvStore.Node/obj/Debug/net10.0/KvStore.Node.dll"
-  [6]="KILL KvStore.Node/bin/Debug/net10.0/KvStore.Node.deps.json"
+  [4]="KILL src/KvStore.Storage/obj/Debug/net11.0/KvStore.Storage.dll"
+  [5]="KILL KvStore.Node/obj/Debug/net11.0/KvStore.Node.dll"
+  [6]="KILL KvStore.Node/bin/Debug/net11.0/KvStore.Node.deps.json"
   [7]="INT $published.new/KvStore.Web.dll"
-  [8]="KILL KvStore.Node/obj/Debug/net10.0/R2R/KvStore.Node.dll"
+  [8]="KILL KvStore.Node/obj/Debug/net11.0/R2R/KvStore.Node.dll"
   [9]="KILL $published/librocksdb.so"
-  [10]="KILL KvStore.AppHost/obj/Debug/net10.0/KvStore.AppHost.dll"
+  [10]="KILL KvStore.AppHost/obj/Debug/net11.0/KvStore.AppHost.dll"
 )
 
 clone_step() { step "$1" 1200 env -C "$clone" "${@:2}"; }
@@ -80,8 +80,8 @@ check_build() { clone_step "$1" bash -c 'dotnet build src/KvStore.Hosting && tes
 
 check_damaged_output() {
   echo text >"$clone/src/KvStore.Web/wwwroot/extra.txt"
-  check_truncated_file CoreCompile src/KvStore.Web/obj/Debug/net10.0/KvStore.Web.dll
-  check_truncated_file CreateReadyToRunImages KvStore.Node/obj/Debug/net10.0/R2R/KvStore.Node.dll
+  check_truncated_file CoreCompile src/KvStore.Web/obj/Debug/net11.0/KvStore.Web.dll
+  check_truncated_file CreateReadyToRunImages KvStore.Node/obj/Debug/net11.0/R2R/KvStore.Node.dll
   clone_step "a new source is published" test -e "$published/wwwroot/extra.txt"
   rm "$clone/src/KvStore.Web/wwwroot/extra.txt"
   check_build "a deleted source is noticed" ! -e "$published/wwwroot/extra.txt"

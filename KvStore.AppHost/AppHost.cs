@@ -15,6 +15,9 @@
 
 using Microsoft.Extensions.Configuration;
 
+ErrorReporting.Register();
+
+// appsettings.json hides the resources' output. The debug profile shows that of its build.
 var builder = DistributedApplication.CreateBuilder(
     new DistributedApplicationOptions { Args = args, EnableResourceLogging = true });
 

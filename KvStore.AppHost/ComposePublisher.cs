@@ -34,7 +34,7 @@ internal static class ComposePublisher
         var services = builder.Resources.OfType<ContainerResource>().Select(builder.CreateResourceBuilder).ToArray();
 
         // The OTLP port can be unauthenticated because it is not published to the host.
-        var dashboard = builder.AddContainer("dashboard", "mcr.microsoft.com/dotnet/aspire-dashboard", "13.6")
+        var dashboard = builder.AddContainer("dashboard", "mcr.microsoft.com/dotnet/aspire-dashboard", "17.0")
             .WithHttpEndpoint(port: 18888, targetPort: 18888)
             .WithEndpoint("http", endpoint => endpoint.IsExternal = true)
             .WithHttpEndpoint(port: 18889, targetPort: 18889, name: "otlp")
@@ -105,13 +105,11 @@ internal static class ComposePublisher
 
     private static async Task WriteFileAsync(PipelineStepContext context)
     {
-        Environment.ExitCode = 1; // Otherwise `dotnet run` exits with 0 even if this step throws.
         var directory = context.Services.GetRequiredService<IPipelineOutputService>().GetOutputDirectory();
         var path = Path.Combine(Directory.CreateDirectory(directory).FullName, "docker-compose.yaml");
         var (yaml, tlsOverlay) = await RepositoryComposeFiles.GenerateAsync(context);
         await File.WriteAllTextAsync(path, yaml, context.CancellationToken);
         await File.WriteAllTextAsync(Path.ChangeExtension(path, "tls.yaml"), tlsOverlay, context.CancellationToken);
         context.Summary.Add("Docker Compose", path);
-        Environment.ExitCode = 0;
     }
 }

@@ -12,7 +12,7 @@ internal static class DebugProfile
     {
         var builder = cluster.ApplicationBuilder;
         var directory = Path.GetFullPath("../tools/KvStore.DebugNode", builder.AppHostDirectory);
-        var assembly = Path.Combine(directory, "bin", "Debug", "net10.0", "KvStore.DebugNode.dll");
+        var assembly = Path.Combine(directory, "bin", "Debug", "net11.0", "KvStore.DebugNode.dll");
         var clockFile = Path.Combine(directory, "obj", $"clock-{Guid.NewGuid():N}");
         var build = builder.AddExecutable("build", "dotnet", directory, "build", "-nodeReuse:false")
             .WithIconName("Wrench")

@@ -13,7 +13,10 @@ internal static class SettingsExtensions
         var value = builder.Configuration[$"Parameters:{name}"]
             ?? builder.Configuration[$"Parameters:{name.Replace('-', '_')}"]
             ?? $"{defaultValue}";
-        return builder.AddParameter(name, value, publishValueAsDefault: !isSecret, isSecret);
+        var parameter = builder.AddParameter(name, value, publishValueAsDefault: !isSecret, isSecret);
+
+        // A run would wait for an empty value to be entered. A manifest, however, cannot have optional parameters.
+        return value.Length == 0 && builder.ExecutionContext.IsRunMode ? parameter.AsOptional() : parameter;
     }
 
     /// <summary>

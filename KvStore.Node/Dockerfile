@@ -1,6 +1,6 @@
 # The image of a node, which also contains the kvstore tool. Build it from the repository root:
 #   docker build -f KvStore.Node/Dockerfile -t kvstore-node .
-FROM mcr.microsoft.com/dotnet/sdk:10.0 AS build
+FROM mcr.microsoft.com/dotnet/sdk:11.0 AS build
 WORKDIR /source
 
 # Packages change less often than source files, so they are restored in a separate, cached layer.
@@ -41,7 +41,7 @@ RUN for project in tools/KvStore.Cli KvStore.Node; do \
             -p:UseAppHost=false -p:RunAnalyzers=false --output /app || exit 1; \
     done
 
-FROM mcr.microsoft.com/dotnet/aspnet:10.0
+FROM mcr.microsoft.com/dotnet/aspnet:11.0
 
 # A volume mounted at one of these paths inherits this owner. DATA_DIR defaults to /data/<NODE_ID>.
 RUN mkdir /data /secret /backups && chown $APP_UID:$APP_UID /data /secret /backups

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using KvStore.Node.Integrity;
+using KvStore.ServiceDefaults;
 
 namespace KvStore.Node;
 
@@ -36,13 +37,13 @@ internal static class NodeHost
         {
             await using var node = NodeApplication.Build(args, AddLastingServices);
             supervisor = node.Services.GetRequiredService<StoreSupervisor>();
-            await node.StartAsync(CancellationToken.None);
+            await node.StartServicesAsync();
             await Task.Run(FailoverWarmUp.Run, CancellationToken.None);
             mustReopen = await WaitForReopenAsync(supervisor, node.Lifetime.ApplicationStopping, stopping);
 
             // Stopping closes the Redis connections and keeps the process busy, which would prolong the clients' pause.
             await node.Services.GetServices<IHostedService>().OfType<NodeLifecycle>().Single().HandOverAsync();
-            await node.StopAsync(CancellationToken.None);
+            await node.StopServicesAsync();
             await Task.Yield(); // Disposing joins the replication loop's thread, and this might be that thread.
         }
 

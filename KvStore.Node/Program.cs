@@ -3,7 +3,6 @@ using KvStore.Node.Runtime;
 using KvStore.Proxy;
 using KvStore.ServiceDefaults;
 using KvStore.Storage;
-using Microsoft.Extensions.Options;
 
 namespace KvStore.Node;
 
@@ -71,30 +70,9 @@ public static class Program
     private static async Task RunProxyAsync(string[] args, TimeProvider? time)
     {
         await using var proxy = ProxyApplication.Build(args, ProxyCommands.Classifier, time);
-        await proxy.RunAsync();
+        await proxy.RunServicesAsync();
     }
 
-    private static async Task<int> ReportErrorsAsync(string role, Func<Task> run)
-    {
-        try
-        {
-            await run();
-            return Environment.ExitCode;
-        }
-        catch (OperationCanceledException)
-        {
-            return 0; // The process was asked to stop during startup.
-        }
-        catch (Exception e)
-            when (e is SettingsException or OptionsValidationException or StorageException or IOException
-                or UnauthorizedAccessException)
-        {
-            // The operator can fix these errors, and a stack trace would only obscure the message.
-            var errors = e is OptionsValidationException invalid
-                ? string.Join(Environment.NewLine, invalid.Failures)
-                : e.Message;
-            await Console.Error.WriteLineAsync($"The {role} cannot start.{Environment.NewLine}{errors}");
-            return 1;
-        }
-    }
+    private static Task<int> ReportErrorsAsync(string role, Func<Task> run) =>
+        ProgramRunner.RunAsync(role, run, e => e is SettingsException or StorageException, Console.Error);
 }

@@ -20,13 +20,17 @@ internal static class ReplicaServices
     /// <summary>Registers the replica, its loop, and those of its parts that other threads may use.</summary>
     public static void AddReplica(this IServiceCollection services, NodeOptions options)
     {
-        services.AddSingleton<IDataDirectory>(
+        services.AddSingleton<IDataDirectory>(provider =>
             new DataDirectory(
                 options.DataDirectory,
                 options.NodeId,
                 options.CacheBytes,
                 reservedBytes: options.MinFreeDiskBytes,
-                options.QuotaBytes));
+                options.QuotaBytes)
+            {
+                OnWaitingForLock = timeout =>
+                    GetLogger(provider).WaitingForDatabase(options.DataDirectory, timeout.TotalSeconds),
+            });
         services.AddSingleton<StoreSupervisor>();
         services.AddSingleton(provider => new Alarms(GetTime(provider), GetLogger(provider)));
         services.AddSingleton(provider => new DirectorySize(options.DataDirectory, GetTime(provider)));

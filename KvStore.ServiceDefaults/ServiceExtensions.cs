@@ -99,6 +99,10 @@ public static class ServiceExtensions
     // Metrics are always collected, because Prometheus can scrape them. Traces and logs need an OTLP endpoint.
     private static void ConfigureOpenTelemetry(this IHostApplicationBuilder builder)
     {
+        // OpenTelemetry's instrumentation tags only the requests that are sampled. ASP.NET Core's own would prepare the
+        // tags for every request, and erase the reason for a failed write from its span's status.
+        AppContext.SetSwitch("Microsoft.AspNetCore.Hosting.SuppressActivityOpenTelemetryData", true);
+
         var settings = TelemetrySettings.Read(builder.Configuration);
         var serviceName = builder.Configuration["NODE_ID"]?.Trim() is { Length: > 0 } nodeId
             ? nodeId

@@ -18,11 +18,16 @@ internal static class Prerequisites
     /// <summary>The path of Chromium.</summary>
     public static string Chromium => GetVariable("KVSTORE_CHROMIUM", "the path of Chromium");
 
-    /// <summary>The folder that holds the published node of the last release.</summary>
-    public static string LastRelease => GetVariable("KVSTORE_LAST_RELEASE", "the last release's published node");
+    /// <summary>The folders with the published nodes of <c>.ci/releases</c>, by data format, oldest first.</summary>
+    public static OrderedDictionary<int, string> Releases => new(
+        from line in File.ReadLines(Repository.GetPath(".ci/releases"))
+        let fields = line.Split(' ')
+        let folder = GetVariable("KVSTORE_RELEASES", "a folder with each release's published node, under its commit")
+        let format = int.Parse(fields[0], CultureInfo.InvariantCulture)
+        select KeyValuePair.Create(format, Path.Combine(folder, fields[1])));
 
-    /// <summary>The folder that holds the published node of the oldest release whose data must open.</summary>
-    public static string OldestRelease => GetVariable("KVSTORE_OLDEST_RELEASE", "the oldest release's published node");
+    /// <summary>The folder that holds the published node of the last release.</summary>
+    public static string LastRelease => Releases.Values.Last();
 
     /// <summary>The <c>node_modules</c> folder installed from <c>Libraries/package.json</c>.</summary>
     public static string NodeModules => GetVariable("KVSTORE_NODE_MODULES", "the installed node_modules folder");

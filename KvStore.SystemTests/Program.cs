@@ -3,7 +3,12 @@ using KvStore.SystemTests.Kubernetes;
 using KvStore.SystemTests.Namespaces;
 using KvStore.SystemTests.Suite;
 
-// The entry point for long runs that are started by hand. `dotnet test` does not use it.
+if (TestRunner.Handles(args))
+{
+    return await TestRunner.RunAsync(args, KvStore.SystemTests.SelfRegisteredExtensions.AddSelfRegisteredExtensions);
+}
+
+// Long runs that are started by hand.
 switch (args)
 {
     case ["compare", .. var rest]:

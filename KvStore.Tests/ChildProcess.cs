@@ -14,9 +14,10 @@ internal static class ChildProcess
         IReadOnlyDictionary<string, string>? environment = null,
         string? folder = null)
     {
+        using var noInput = File.OpenNullHandle();
         var start = new ProcessStartInfo(program, arguments)
         {
-            RedirectStandardInput = true,
+            StandardInputHandle = noInput,
             RedirectStandardOutput = true,
             RedirectStandardError = true,
             WorkingDirectory = folder ?? "",
@@ -32,41 +33,23 @@ internal static class ChildProcess
             start.Environment[name] = value;
         }
 
-        var output = new StringBuilder();
-        var error = new StringBuilder();
-        using var process = new Process { StartInfo = start };
-        process.OutputDataReceived += (_, line) => AppendLine(output, line.Data);
-        process.ErrorDataReceived += (_, line) => AppendLine(error, line.Data);
-        process.Start();
-        process.StandardInput.Close();
-        process.BeginOutputReadLine();
-        process.BeginErrorReadLine();
-        try
-        {
-            using var deadline = new CancellationTokenSource(timeout);
-            await process.WaitForExitAsync(deadline.Token);
-        }
-        catch (OperationCanceledException)
-        {
-            process.Kill(entireProcessTree: true);
-            throw new TimeoutException(
-                $"{program} {string.Join(' ', start.ArgumentList)} timed out after {timeout}. Output: {output}{error}");
-        }
+        // Process.RunAndCaptureTextAsync would leave the program's children running at a timeout, and drop its output.
+        using var process = Process.Start(start)!;
+        using var deadline = new CancellationTokenSource(timeout);
+        await using var kill = deadline.Token.Register(() => process.Kill(entireProcessTree: true));
 
-        return new ProcessResult(process.ExitCode, output.ToString(), error.ToString());
+        // An orphan that the kill cannot reach may hold the pipes open.
+        var (output, error) = await process.ReadAllTextAsync().WaitAsync(timeout + TimeSpan.FromSeconds(10));
+        await process.WaitForExitAsync();
+        return deadline.IsCancellationRequested
+            ? throw new TimeoutException(
+                $"{program} {string.Join(' ', start.ArgumentList)} timed out after {timeout}. Output: {output}{error}")
+            : new ProcessResult(process.ExitCode, output.ReplaceLineEndings("\n"), error.ReplaceLineEndings("\n"));
     }
 
     /// <summary>Runs a short command, and fails the test unless it succeeds.</summary>
     public static async Task RunCheckedAsync(string program, params string[] arguments) =>
         (await RunAsync(program, arguments, Eventually.Deadline)).EnsureSuccess();
-
-    private static void AppendLine(StringBuilder text, string? line)
-    {
-        if (line is not null)
-        {
-            text.Append(line).Append('\n');
-        }
-    }
 }
 
 /// <summary>The exit code, standard output and standard error of a program.</summary>
@@ -78,4 +61,7 @@ internal sealed record ProcessResult(int ExitCode, string Output, string Error)
         Assert.True(ExitCode == 0, $"Exit code {ExitCode}. {Output}{Error}");
         return this;
     }
+
+    /// <summary>Fails the test if the program has printed a stack trace.</summary>
+    public void AssertNoStackTrace() => Assert.DoesNotMatch(@"\bat [\w.]+\(", Output + Error);
 }

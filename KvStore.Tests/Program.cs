@@ -1,6 +1,13 @@
+using KvStore.Tests;
 using KvStore.Tests.Fuzz;
 using KvStore.Tests.Model;
 using KvStore.Tests.Simulation;
+
+if (TestRunner.Handles(args))
+{
+    var testOptions = Speed.AddDefaultFilter(args);
+    return await TestRunner.RunAsync(testOptions, SelfRegisteredExtensions.AddSelfRegisteredExtensions);
+}
 
 if (args is ["simulate", .. var rest])
 {

@@ -10,4 +10,10 @@ internal static class Speed
 
     /// <summary>Takes about ten seconds or more on two cores, and runs in <c>.ci/nightly slow</c>.</summary>
     public const string Slow = "Slow";
+
+    /// <summary>Selects the quick tests for a <c>dotnet test</c> without a filter. An IDE still sees all.</summary>
+    public static string[] AddDefaultFilter(string[] args) =>
+        TestRunner.IsDotnetTest(args) && !args.Any(arg => arg.StartsWith("--filter", StringComparison.Ordinal))
+            ? [.. args, "--filter", $"{Trait}!={Medium}&{Trait}!={Slow}"]
+            : args;
 }

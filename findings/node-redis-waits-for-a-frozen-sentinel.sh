@@ -7,7 +7,7 @@
 #   frozen: master; promoted: yes; client: recovered
 #   frozen: master and first sentinel; promoted: yes; client: still waiting after 20 s
 #
-# Needs Node.js and micromamba, which fetches Redis from conda-forge. Exits with 0 while the behaviour is unchanged.
+# Needs Node.js 26 and micromamba, which fetches Redis from conda-forge. Exits with 0 while the behaviour is unchanged.
 set -eu
 folder=$(mktemp -d)
 pids=()

@@ -17,7 +17,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-dotnet@v4
         with:
-          dotnet-version: 10.0.x
+          dotnet-version: 11.0.x
       - run: bash .ci/run
       - run: dotnet test --no-build --filter Speed=Slow
         if: github.ref_type == 'tag'

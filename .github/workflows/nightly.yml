@@ -22,7 +22,10 @@ jobs:
           fetch-depth: 0 # The upgrade test builds the last release from the history.
       - uses: actions/setup-dotnet@v4
         with:
-          dotnet-version: 10.0.x
+          dotnet-version: 11.0.x
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
       - name: Run the section as root
         run: sudo --preserve-env env "PATH=$PATH" bash .ci/nightly ${{ matrix.section }}

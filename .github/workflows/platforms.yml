@@ -20,6 +20,6 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-dotnet@v4
         with:
-          dotnet-version: 10.0.x
+          dotnet-version: 11.0.x
       - run: dotnet test
-      - run: dotnet test KvStore.Tests --no-build --filter "FullyQualifiedName~.ProcessFailoverTests."
+      - run: dotnet test --project KvStore.Tests --no-build --filter "FullyQualifiedName~.ProcessFailoverTests."

@@ -4,7 +4,7 @@ namespace KvStore.Node.Execution;
 /// The result of a submitted command. Only a <see cref="Logged"/> result can take effect; every other result guarantees
 /// that nothing was written (Accurate Outcomes).
 /// </summary>
-internal abstract record WriteResult
+internal closed record WriteResult
 {
     /// <summary>The value of the <c>kvstore.outcome</c> tag in metrics and traces.</summary>
     public string Outcome => this switch
@@ -21,7 +21,7 @@ internal abstract record WriteResult
     /// <summary>The write was appended to the leader's log.</summary>
     /// <param name="Index">The entry's log index, which the HTTP API calls its version.</param>
     /// <param name="ReplicatedTo">The number of followers that had acknowledged the entry.</param>
-    internal abstract record Logged(long Index, long Term, int ReplicatedTo, int WriteQuorum) : WriteResult;
+    internal closed record Logged(long Index, long Term, int ReplicatedTo, int WriteQuorum) : WriteResult;
 
     /// <summary>The write quorum has acknowledged the write.</summary>
     /// <param name="IsCommitted">Whether the write is committed, so that it survives any failover.</param>

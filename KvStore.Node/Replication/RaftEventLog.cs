@@ -4,7 +4,6 @@ namespace KvStore.Node.Replication;
 internal static partial class RaftEventLog
 {
     /// <summary>Logs an event. The name of the log event is the name of the event's type.</summary>
-    /// <exception cref="UnreachableException">The event type has no log message.</exception>
     public static void Write(ILogger logger, RaftEvent raftEvent)
     {
         Action write = raftEvent switch
@@ -38,7 +37,6 @@ internal static partial class RaftEventLog
             RaftEvent.FormatUpgraded e => () => FormatUpgraded(logger, e.Format),
             RaftEvent.StartupSettingsChanged e => () => StartupSettingsChanged(logger, e.WriteQuorum),
             RaftEvent.ClusterTimeInitialized e => () => ClusterTimeInitialized(logger, e.Time),
-            _ => throw new UnreachableException($"No log message is defined for {raftEvent}."),
         };
         write();
     }

@@ -18,6 +18,12 @@ internal static partial class Log
         "CLUSTER_SECRET is not set: anyone who can reach this node can replicate to it and administer it")]
     public static partial void NoClusterSecret(this ILogger logger);
 
+    [LoggerMessage(
+        107,
+        LogLevel.Warning,
+        "The database in {DataDirectory} is open in another process; waiting up to {Seconds} s for that to exit")]
+    public static partial void WaitingForDatabase(this ILogger logger, string dataDirectory, double seconds);
+
     [LoggerMessage(180, LogLevel.Information, "The limits and eviction policies are now: {Settings}")]
     public static partial void EvictionSettingsChanged(this ILogger logger, string settings);
 

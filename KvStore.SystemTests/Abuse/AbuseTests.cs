@@ -1,6 +1,5 @@
 using System.Text.RegularExpressions;
 using KvStore.Transport;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Abuse;
 

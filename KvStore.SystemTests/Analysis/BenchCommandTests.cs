@@ -45,7 +45,7 @@ public sealed partial class BenchCommandTests : IDisposable
 
         await RunAndVerifyAsync(settings, expectedRows: 6, expectedNodes: 2);
 
-        var svg = await File.ReadAllTextAsync(plotPath);
+        var svg = await File.ReadAllTextAsync(plotPath, TestRun.Token);
         string[] targets = ["KvStore, RESP", "KvStore, RESP with WAIT", "KvStore, HTTP"];
         Assert.All(targets, target => Assert.Contains($"\t{target}\n", svg));
         Assert.Equal(7, svg.AsSpan().Count("stroke-dasharray")); // Three lines per panel, and one in the legend.
@@ -147,7 +147,7 @@ public sealed partial class BenchCommandTests : IDisposable
         var exitCode = await new BenchCommand(console).RunAsync(settings, CancellationToken.None);
 
         Assert.True(exitCode == 0, writer.ToString());
-        var csv = await File.ReadAllLinesAsync(Path.Combine(_directory.FullName, "workloads.csv"));
+        var csv = await File.ReadAllLinesAsync(Path.Combine(_directory.FullName, "workloads.csv"), TestRun.Token);
         Assert.Equal(
             WorkloadCatalog.Create(settings.Keys, settings.ValueBytes).Select(workload => workload.Id),
             csv.Skip(1).Select(line => line.Split(',')[0]));

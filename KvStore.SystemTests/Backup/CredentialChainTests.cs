@@ -37,7 +37,7 @@ public sealed class CredentialChainTests(RcloneServer server) : IClassFixture<Rc
                 </Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>
                 """);
         });
-        await tokenService.StartAsync();
+        await tokenService.StartAsync(TestRun.Token);
 
         await AssertListFailsAsync(
             Authenticated,
@@ -75,13 +75,13 @@ public sealed class CredentialChainTests(RcloneServer server) : IClassFixture<Rc
             ("AWS_REGION", region),
             ("AWS_ACCESS_KEY_ID", S3Server.AccessKeyId),
             ("AWS_SECRET_ACCESS_KEY", S3Server.SecretAccessKey));
-        var accept = proxy.AcceptTcpClientAsync();
+        var accept = proxy.AcceptTcpClientAsync(TestRun.Token).AsTask();
         await await Task.WhenAny(list, accept);
 
         using (var connection = await accept)
         {
             proxy.Stop();
-            var request = await new StreamReader(connection.GetStream()).ReadLineAsync();
+            var request = await new StreamReader(connection.GetStream()).ReadLineAsync(TestRun.Token);
             Assert.Equal($"CONNECT {S3Server.Bucket}.s3.{expectedRegion}.amazonaws.com:443 HTTP/1.1", request);
         }
 

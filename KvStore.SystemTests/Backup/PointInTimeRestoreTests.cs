@@ -2,13 +2,12 @@ using System.Text.Json;
 using KvStore.Backup;
 using KvStore.Tests.Cli;
 using KvStore.Tests.Redis;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Backup;
 
 /// <summary>Backups of real node processes, restored with the real tool, on each kind of target.</summary>
 [Collection(ExclusiveTests.Name)]
-public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLifetime, IDisposable
+public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLifetime
 {
     // "@" stands for a prefix, so that the same data can be in a snapshot and in the logs of two leaders.
     private static readonly string Write = $"""
@@ -59,15 +58,14 @@ public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLi
 
     private ProcessCluster Cluster => field ??= new(output) { Size = 3 };
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await Cluster.DisposeAsync();
-        await (_server?.DisposeAsync() ?? Task.CompletedTask);
+        await (_server?.DisposeAsync() ?? ValueTask.CompletedTask);
+        _folder.Dispose();
     }
-
-    public void Dispose() => _folder.Dispose();
 
     [Theory]
     [MemberData(nameof(Targets))]
@@ -140,10 +138,10 @@ public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLi
         await WaitUntilArchivedAsync();
         (await RunBackupAsync("create")).AssertSuccess();
 
-        var part = (await target.ListAsync("", default)).Last(item => item.Name.Contains("/part-")).Name;
-        var content = (await target.GetAsync(part, default))!;
+        var part = (await target.ListAsync("", TestRun.Token)).Last(item => item.Name.Contains("/part-")).Name;
+        var content = (await target.GetAsync(part, TestRun.Token))!;
         content[content.Length / 2] ^= 1;
-        await target.PutAsync(part, content, default);
+        await target.PutAsync(part, content, TestRun.Token);
 
         var verified = (await RunBackupAsync("verify")).AssertExitCode(3);
         Assert.Contains($"{part} does not match its SHA-256", verified.Output, StringComparison.Ordinal);

@@ -32,12 +32,13 @@ public abstract class S3Server : IAsyncLifetime
     /// <summary>Returns the URL of a prefix that no other test uses.</summary>
     public static string CreateUrl() => $"s3://{Bucket}/{Guid.NewGuid():N}";
 
-    public Task InitializeAsync() => StartAsync();
+    public async ValueTask InitializeAsync() => await StartAsync();
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await KillAsync();
         Folder.Dispose();
+        GC.SuppressFinalize(this);
     }
 
     /// <summary>Starts or restarts the server, and waits until it stores objects.</summary>

@@ -34,7 +34,7 @@ public abstract class BrowserTest : IAsyncLifetime
 
     private protected TestWebApp Web { get; private set; } = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await Cluster.InitializeAsync();
         Web = await TestWebApp.StartAsync(Cluster);
@@ -44,12 +44,13 @@ public abstract class BrowserTest : IAsyncLifetime
             new() { ExecutablePath = _chromiumPath, Args = ChromiumArguments });
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _browser.DisposeAsync();
         _playwright.Dispose();
         await Web.DisposeAsync();
         await Cluster.DisposeAsync();
+        GC.SuppressFinalize(this);
     }
 
     protected static ILocator GetButton(IPage page, string name) =>

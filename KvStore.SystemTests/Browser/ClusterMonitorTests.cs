@@ -10,14 +10,14 @@ public sealed class ClusterMonitorTests : IAsyncLifetime
     private readonly TestCluster _cluster = new() { Secret = "a-secret-for-tests" };
     private TestWebApp _web = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await _cluster.InitializeAsync();
         _web = await TestWebApp.StartAsync(_cluster);
         await _web.WaitForHealthyClusterAsync();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _web.DisposeAsync();
         await _cluster.DisposeAsync();
@@ -27,7 +27,7 @@ public sealed class ClusterMonitorTests : IAsyncLifetime
     public async Task An_isolated_leader_stays_reachable_while_writes_go_to_the_new_leader()
     {
         var monitor = _web.Monitor;
-        await monitor.IsolateAsync(monitor.Current.Nodes[0], seconds: 20, default);
+        await monitor.IsolateAsync(monitor.Current.Nodes[0], seconds: 20, TestRun.Token);
 
         var view = await _web.WaitForViewAsync("a new leader alongside the stale one", view =>
             view.Leader is { Id: not "leader" } leader
@@ -35,7 +35,7 @@ public sealed class ClusterMonitorTests : IAsyncLifetime
             && view.Nodes[0] is { Error: null, IsLeader: true });
         Assert.Empty(view.GetFollowers(view.Nodes[0]));
         var probe = new WriteReadProbe(_web.NodeClient, view, "k", "v");
-        await probe.RunAsync(() => { }, default);
+        await probe.RunAsync(() => { }, TestRun.Token);
         Assert.True(probe.WriteResponse is { Term: > 1 }, probe.WriteError);
 
         await _web.WaitForViewAsync(
@@ -65,7 +65,7 @@ public sealed class ClusterMonitorTests : IAsyncLifetime
         var follower = view.Nodes[1];
         var probe = new WriteReadProbe(_web.NodeClient, view, "k", "new");
 
-        await probe.RunAsync(() => { }, default);
+        await probe.RunAsync(() => { }, TestRun.Token);
 
         Assert.True(probe.IsStale(probe.GetRead(follower, ReadConsistency.Local)));
         Assert.Equal("new", probe.GetRead(leader, ReadConsistency.Local)!.Found!.Value);
@@ -79,7 +79,7 @@ public sealed class ClusterMonitorTests : IAsyncLifetime
         await SetPausedAsync(false);
         await _web.WaitForViewAsync(
             "the follower to catch up", view => view.GetProgress(follower) is { Paused: false, LagEntries: 0 });
-        await probe.RunAsync(() => { }, default);
+        await probe.RunAsync(() => { }, TestRun.Token);
 
         Assert.All(probe.Nodes, node => Assert.Equal("new", probe.GetRead(node, ReadConsistency.Local)?.Found?.Value));
     }

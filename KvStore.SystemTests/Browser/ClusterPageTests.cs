@@ -80,7 +80,7 @@ public sealed class ClusterPageTests : BrowserTest
     {
         (int Width, ColorScheme ColorScheme)[] displays =
             [(1280, ColorScheme.Light), (1280, ColorScheme.Dark), (390, ColorScheme.Light)];
-        await Web.NodeClient.WriteAsync(new Uri(Cluster.Leader.Url), new("k", "v"), traceId: null, default);
+        await Web.NodeClient.WriteAsync(new Uri(Cluster.Leader.Url), new("k", "v"), traceId: null, TestRun.Token);
 
         foreach (var (width, colorScheme) in displays)
         {

@@ -10,7 +10,7 @@ public sealed class RedisCluster : IAsyncLifetime
     /// <summary>The addresses of the masters, in the order of their slots.</summary>
     public string[] Addresses => [.. _masters.Select(master => $"127.0.0.1:{master.Port}")];
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         var busPorts = Array.ConvertAll(SlotRanges, _ => FreePort.Next());
         foreach (var (slots, busPort) in SlotRanges.Zip(busPorts))
@@ -37,5 +37,6 @@ public sealed class RedisCluster : IAsyncLifetime
         return await client.ExecuteAsync(command);
     }
 
-    public Task DisposeAsync() => Task.WhenAll(_masters.Select(master => master.DisposeAsync().AsTask()));
+    public async ValueTask DisposeAsync() =>
+        await Task.WhenAll(_masters.Select(master => master.DisposeAsync().AsTask()));
 }

@@ -1,5 +1,4 @@
 using System.Text.RegularExpressions;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Comparison;
 
@@ -25,7 +24,7 @@ public sealed partial class RedisToolTests(AppHostFixture fixture, ITestOutputHe
     [Fact]
     public async Task The_Python_example_in_the_docs_finds_the_leader()
     {
-        var page = await File.ReadAllTextAsync(Repository.GetPath("docs", "how-to", "connect.md"));
+        var page = await File.ReadAllTextAsync(Repository.GetPath("docs", "how-to", "connect.md"), TestRun.Token);
         var ports = string.Join(", ", Cluster.Nodes.Reverse().Select(node => node.RedisPort));
         var program = PythonExamplePattern()
             .Match(page)

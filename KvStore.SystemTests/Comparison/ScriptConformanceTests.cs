@@ -44,9 +44,9 @@ public sealed class ScriptConformanceTests
         private RedisServer _server = null!;
         private object? _currentTest;
 
-        public async Task InitializeAsync() => _server = await RedisServer.StartAsync(Prerequisites.RedisServer);
+        public async ValueTask InitializeAsync() => _server = await RedisServer.StartAsync(Prerequisites.RedisServer);
 
-        public async Task DisposeAsync() => await _server.DisposeAsync();
+        public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 
         public byte[] Execute(object test, byte[][] request)
         {

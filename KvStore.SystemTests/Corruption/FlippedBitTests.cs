@@ -2,7 +2,6 @@ using System.Net;
 using System.Text.Json;
 using KvStore.Storage;
 using KvStore.Tests.Storage;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Corruption;
 

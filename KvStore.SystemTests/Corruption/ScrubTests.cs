@@ -1,18 +1,17 @@
 using KvStore.Storage;
 using KvStore.Tests.Storage;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Corruption;
 
 /// <summary>The scrub of six node processes finds damage that no client meets.</summary>
 [Collection(ExclusiveTests.Name)]
-public sealed class ScrubTests(ITestOutputHelper output) : IAsyncLifetime, IAsyncDisposable
+public sealed class ScrubTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const string AlteredKey = "short";
 
     private readonly ProcessCluster _cluster = new(output);
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await _cluster.StartAsync();
         await _cluster.WriteAsync(keyCount: 120); // Enough for the comparison to need three ranges.
@@ -21,8 +20,6 @@ public sealed class ScrubTests(ITestOutputHelper output) : IAsyncLifetime, IAsyn
     }
 
     public ValueTask DisposeAsync() => _cluster.DisposeAsync();
-
-    Task IAsyncLifetime.DisposeAsync() => DisposeAsync().AsTask();
 
     [Theory]
     [InlineData("the state machine")]
@@ -105,7 +102,7 @@ public sealed class ScrubTests(ITestOutputHelper output) : IAsyncLifetime, IAsyn
 
         await AssertOnlyRebuiltAsync(altered[1], altered[2]);
         await Task.WhenAll(_cluster.Nodes.Select(node =>
-            node.WaitForStatusAsync("to clear its alarms", status => !status.GetArray("alarms").Any())));
+            node.WaitForStatusAsync("to clear its alarms", status => status.GetArray("alarms").Count == 0)));
     }
 
     private static bool HasSetAside(ProcessNode node) =>

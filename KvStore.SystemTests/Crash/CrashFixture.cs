@@ -19,9 +19,9 @@ public sealed class CrashFixture : IAsyncLifetime
     /// <summary>The proxy of that cluster, which no fault hits.</summary>
     internal ProcessNode? Proxy { get; private set; }
 
-    public async Task InitializeAsync() => _telemetry = await OtlpReceiver.StartAsync();
+    public async ValueTask InitializeAsync() => _telemetry = await OtlpReceiver.StartAsync();
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await StopClusterAsync();
         await _telemetry.DisposeAsync();

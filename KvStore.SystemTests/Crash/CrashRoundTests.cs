@@ -1,6 +1,5 @@
 using System.Net;
 using KvStore.Tests.Storage;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Crash;
 

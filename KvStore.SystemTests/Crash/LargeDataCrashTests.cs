@@ -1,5 +1,3 @@
-using Xunit.Abstractions;
-
 namespace KvStore.SystemTests.Crash;
 
 /// <summary>Kills nodes that hold enough data to use blob files, which those of the crash rounds do not.</summary>

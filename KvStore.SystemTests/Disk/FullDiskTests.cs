@@ -1,5 +1,4 @@
 using System.Net;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Disk;
 
@@ -11,7 +10,7 @@ public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
 
     private ProcessCluster Cluster => field ??= new(output) { Size = 3 };
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         // Otherwise the quota would stop the writes before they meet the full disk.
         Cluster.Settings["MIN_FREE_DISK_MB"] = "0";
@@ -21,7 +20,7 @@ public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
         await Cluster.WaitUntilHealthyAsync();
     }
 
-    public async Task DisposeAsync() => await Cluster.DisposeAsync();
+    public async ValueTask DisposeAsync() => await Cluster.DisposeAsync();
 
     [Theory]
     [InlineData(0)]

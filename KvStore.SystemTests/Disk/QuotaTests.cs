@@ -1,5 +1,4 @@
 using KvStore.Tests.Api;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Disk;
 
@@ -12,9 +11,9 @@ public sealed class QuotaTests(ITestOutputHelper output) : IAsyncLifetime
 
     private ProcessCluster Cluster => field ??= new(output) { Size = 3 };
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync() => await Cluster.DisposeAsync();
+    public async ValueTask DisposeAsync() => await Cluster.DisposeAsync();
 
     [Theory]
     [InlineData(10_000)]

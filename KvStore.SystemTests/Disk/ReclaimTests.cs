@@ -1,5 +1,3 @@
-using Xunit.Abstractions;
-
 namespace KvStore.SystemTests.Disk;
 
 /// <summary>
@@ -17,13 +15,13 @@ public sealed class ReclaimTests(ITestOutputHelper output) : IAsyncLifetime
 
     private ProcessCluster Cluster => field ??= new(output) { Size = 3 };
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await Cluster.MountDisksAsync(megabytes: 5 * DataMegabytes);
         await Cluster.StartAsync();
     }
 
-    public async Task DisposeAsync() => await Cluster.DisposeAsync();
+    public async ValueTask DisposeAsync() => await Cluster.DisposeAsync();
 
     // A command with {0} is sent for each number, and one without is sent once.
     [Theory]

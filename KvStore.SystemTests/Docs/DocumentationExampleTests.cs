@@ -1,5 +1,4 @@
 using System.Text.RegularExpressions;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Docs;
 
@@ -29,7 +28,7 @@ public sealed partial class DocumentationExampleTests(AppHostFixture fixture, IT
         using var folder = new TemporaryFolder();
         Directory.CreateDirectory(Path.Combine(folder.Path, "KvStore.AppHost"));
         Directory.CreateSymbolicLink(Path.Combine(folder.Path, "KvStore.AppHost", "data"), Cluster.DataPath);
-        await File.WriteAllTextAsync(Path.Combine(folder.Path, "shell"), InitialShellState);
+        await File.WriteAllTextAsync(Path.Combine(folder.Path, "shell"), InitialShellState, TestRun.Token);
 
         var text = string.Concat(names.Select(name => File.ReadAllText(Repository.GetPath("docs", name))));
         var page = Port().Replace(text, MapPort);

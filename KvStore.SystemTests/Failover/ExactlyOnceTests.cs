@@ -3,7 +3,6 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Net.Sockets;
 using KvStore.Tests.Proxy;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Failover;
 

@@ -1,5 +1,3 @@
-using Xunit.Abstractions;
-
 namespace KvStore.SystemTests.Failover;
 
 /// <summary>Six nodes whose leaders a test fails, and a proxy.</summary>

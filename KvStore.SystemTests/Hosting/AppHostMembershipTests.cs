@@ -1,6 +1,5 @@
 using System.Text.Json;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Hosting;
 

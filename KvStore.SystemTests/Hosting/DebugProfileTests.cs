@@ -1,5 +1,4 @@
 using System.Reflection;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Hosting;
 
@@ -40,7 +39,7 @@ public sealed class DebugProfileTests(ITestOutputHelper output) : IDisposable
             var redis = Task.WhenAll(
                 connected.ExecuteAsync($"INCR {node.Id}:old"), run.Primary.ExecuteAsync($"INCR {node.Id}:new"));
             var http = run.Primary.Client.PutKeyAsync("paused", node.Id);
-            await Task.Delay(Pause);
+            await Task.Delay(Pause, TestRun.Token);
             await ChildProcess.RunCheckedAsync("kill", "-CONT", $"{processId}");
 
             Assert.All(await redis, reply => Assert.Equal(":1", reply));

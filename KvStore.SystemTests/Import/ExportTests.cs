@@ -7,7 +7,7 @@ using static KvStore.Tests.Cli.ExportSamples;
 namespace KvStore.SystemTests.Import;
 
 /// <summary><c>kvstore export</c> and <c>redis-cli --rdb</c> with real Redis and Valkey servers.</summary>
-public sealed class ExportTests(RedisCluster redisCluster) : IClassFixture<RedisCluster>, IAsyncLifetime, IDisposable
+public sealed class ExportTests(RedisCluster redisCluster) : IClassFixture<RedisCluster>, IAsyncLifetime
 {
     private const string ExpireField = "HEXPIRE {big}hash 99999 FIELDS 1 7";
     private const string ReadFieldExpiry = "HPEXPIRETIME {big}hash FIELDS 2 7 8";
@@ -19,11 +19,13 @@ public sealed class ExportTests(RedisCluster redisCluster) : IClassFixture<Redis
 
     private int Port => _cluster.Leader.RedisPort;
 
-    public Task InitializeAsync() => _cluster.InitializeAsync();
+    public ValueTask InitializeAsync() => _cluster.InitializeAsync();
 
-    public Task DisposeAsync() => _cluster.DisposeAsync();
-
-    public void Dispose() => _folder.Dispose();
+    public async ValueTask DisposeAsync()
+    {
+        await _cluster.DisposeAsync();
+        _folder.Dispose();
+    }
 
     [Theory]
     [InlineData("7.0", "redis-7.0", "PING", "PING")]
@@ -99,10 +101,10 @@ public sealed class ExportTests(RedisCluster redisCluster) : IClassFixture<Redis
         await RunAsync(second.Primary.RedisPort, "SELECT 2", "RPUSH a 2");
         var command = $"export --once --to {redisCluster.Addresses[1]}";
 
-        (await first.RunToolAsync(command)).AssertError(1, "cannot take database 2: 3 keys");
-        (await first.RunToolAsync($"{command}/0 --database 2")).AssertSuccess();
+        (await first.RunToolAsync(command, TestRun.Token)).AssertError(1, "cannot take database 2: 3 keys");
+        (await first.RunToolAsync($"{command}/0 --database 2", TestRun.Token)).AssertSuccess();
         await RunAsync(first.Primary.RedisPort, "SELECT 2", "DEL c");
-        (await first.RunToolAsync($"{command}/0 --database 2 --replace")).AssertSuccess();
+        (await first.RunToolAsync($"{command}/0 --database 2 --replace", TestRun.Token)).AssertSuccess();
 
         Assert.Equal("$1 2", await redisCluster.ExecuteAsync(0, "HGET b f"));
         Assert.Equal(":0", await redisCluster.ExecuteAsync(1, "DBSIZE"));

@@ -306,7 +306,7 @@ public sealed class ChartTests
 
         var chart = await RenderedChart.CreateAsync("", "--set-file", $"monitoring.prometheusRule.rules={file}");
 
-        var expected = YamlDocuments.Parse(await File.ReadAllTextAsync(file)).Single();
+        var expected = YamlDocuments.Parse(await File.ReadAllTextAsync(file, TestRun.Token)).Single();
         var actual = chart.Documents.Single(document => $"{document["kind"]}" == "PrometheusRule")["spec"];
         Assert.True(JsonNode.DeepEquals(expected, actual));
     }

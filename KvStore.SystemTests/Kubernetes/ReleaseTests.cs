@@ -11,9 +11,9 @@ public sealed class ReleaseTests : IAsyncLifetime
 
     private HelmRelease Release => new("kvstore", _namespace);
 
-    public async Task InitializeAsync() => _namespace = await KubernetesCluster.CreateNamespaceAsync();
+    public async ValueTask InitializeAsync() => _namespace = await KubernetesCluster.CreateNamespaceAsync();
 
-    public Task DisposeAsync() => KubernetesCluster.KubectlAsync($"delete namespace {_namespace}");
+    public async ValueTask DisposeAsync() => await KubernetesCluster.KubectlAsync($"delete namespace {_namespace}");
 
     [Fact]
     public async Task Data_and_credentials_survive_scaling_a_rollback_a_lost_volume_and_a_reinstallation()

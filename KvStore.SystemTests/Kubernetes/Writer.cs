@@ -59,7 +59,7 @@ internal sealed class Writer(string name, Func<string, CancellationToken, Task> 
             {
                 if (e.Message != lastError)
                 {
-                    await Console.Error.WriteLineAsync($"{DateTime.UtcNow:HH:mm:ss.fff} {name}: {e.Message}");
+                    Console.Error.WriteLine($"{DateTime.UtcNow:HH:mm:ss.fff} {name}: {e.Message}");
                 }
 
                 lastError = e.Message;

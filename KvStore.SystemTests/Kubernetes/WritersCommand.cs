@@ -40,7 +40,7 @@ internal static class WritersCommand
             var pauses = await Task.WhenAll(writers.Select(writer => writer.CompleteIntervalAsync()));
             var keys = writers.SelectMany(writer => writer.GetAcknowledgedKeys()).ToList();
             var lostKeys = await FindMissingAsync(keys);
-            var report = new WritersReport(pauses[..^1].Max(), pauses[^1], keys.Count, lostKeys);
+            var report = new WritersReport(pauses.SkipLast(1).Max(), pauses[^1], keys.Count, lostKeys);
             Console.WriteLine(JsonSerializer.Serialize(report));
         }
 
@@ -95,7 +95,7 @@ internal static class WritersCommand
             }
             catch (Exception e) when (e is IOException or SocketException or OperationCanceledException)
             {
-                await Console.Error.WriteLineAsync($"{DateTime.UtcNow:HH:mm:ss.fff} verifier: {e.Message}");
+                Console.Error.WriteLine($"{DateTime.UtcNow:HH:mm:ss.fff} verifier: {e.Message}");
                 await Task.Delay(Writer.ConnectTimeout, cancellationToken);
             }
         }

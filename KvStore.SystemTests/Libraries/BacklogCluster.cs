@@ -22,14 +22,14 @@ public sealed class BacklogCluster : IAsyncLifetime
     internal ProcessNode Proxy => _proxy ?? throw new InvalidOperationException("The cluster has not started.");
 
     /// <inheritdoc />
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await Nodes.StartAsync();
         _proxy = await Nodes.StartProxyAsync();
     }
 
     /// <inheritdoc />
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         if (_proxy is not null)
         {

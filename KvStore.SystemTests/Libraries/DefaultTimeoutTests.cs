@@ -1,6 +1,5 @@
 using KvStore.SystemTests.Failover;
 using StackExchange.Redis;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Libraries;
 

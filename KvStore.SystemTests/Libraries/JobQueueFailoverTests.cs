@@ -1,6 +1,5 @@
 using System.Globalization;
 using KvStore.SystemTests.Failover;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Libraries;
 

@@ -2,7 +2,6 @@ using System.Globalization;
 using KvStore.SystemTests.Comparison;
 using KvStore.SystemTests.Failover;
 using KvStore.Tests.Cli;
-using Xunit.Abstractions;
 using static KvStore.Tests.Cli.ExportSamples;
 
 namespace KvStore.SystemTests.Libraries;

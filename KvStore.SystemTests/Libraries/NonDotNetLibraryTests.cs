@@ -1,5 +1,3 @@
-using Xunit.Abstractions;
-
 namespace KvStore.SystemTests.Libraries;
 
 /// <summary>Runs popular Redis libraries for Python, PHP, Ruby and Node.js with Sentinel across a failover.</summary>

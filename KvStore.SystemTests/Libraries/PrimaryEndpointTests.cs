@@ -1,5 +1,3 @@
-using Xunit.Abstractions;
-
 namespace KvStore.SystemTests.Libraries;
 
 /// <summary>

@@ -1,7 +1,6 @@
 using System.Text.RegularExpressions;
 using KvStore.SystemTests.Failover;
 using StackExchange.Redis;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Libraries;
 

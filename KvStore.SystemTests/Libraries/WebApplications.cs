@@ -158,7 +158,8 @@ internal static class WebApplications
             await Eventually.IsTrueAsync("a message", async () =>
             {
                 await sender.InvokeAsync("Say", text);
-                await Task.WhenAny(received.Task, Task.Delay(TimeSpan.FromSeconds(1)));
+                await ((Task)received.Task).WaitAsync(TimeSpan.FromSeconds(1))
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 return received.Task.IsCompleted;
             });
         }

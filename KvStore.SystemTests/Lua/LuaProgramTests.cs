@@ -1,5 +1,4 @@
 using KvStore.SystemTests.Comparison;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Lua;
 

@@ -1,7 +1,6 @@
 using System.Net;
 using KvStore.SystemTests.Crash;
 using KvStore.Tests.Api;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Membership;
 
@@ -19,9 +18,9 @@ public sealed class MembershipTests : IAsyncLifetime
 
     private ProcessCluster Cluster { get; }
 
-    public Task InitializeAsync() => Cluster.StartAsync();
+    public async ValueTask InitializeAsync() => await Cluster.StartAsync();
 
-    public Task DisposeAsync() => Cluster.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => Cluster.DisposeAsync();
 
     [Fact]
     public async Task A_cluster_grows_shrinks_and_replaces_every_node_without_losing_a_write()

@@ -1,5 +1,3 @@
-using Xunit.Abstractions;
-
 namespace KvStore.SystemTests.Namespaces;
 
 /// <summary>Checks that expiration does not depend on any node's wall clock.</summary>
@@ -17,7 +15,7 @@ public sealed class ClockJumpTests(ITestOutputHelper output)
         Assert.Equal("+OK", await cluster.Leader.ExecuteAsync("SET long v EX 600"));
 
         cluster.Leader.Clock.Set(Hour);
-        await Task.Delay(TimeSpan.FromSeconds(4)); // The duration of the fault.
+        await Task.Delay(TimeSpan.FromSeconds(4), TestRun.Token); // The duration of the fault.
         cluster.Leader.Clock.Set(TimeSpan.Zero);
 
         var earlierValues = await ExecuteOnEachAsync(cluster.Nodes, "GET long");

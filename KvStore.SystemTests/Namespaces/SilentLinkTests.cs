@@ -1,5 +1,3 @@
-using Xunit.Abstractions;
-
 namespace KvStore.SystemTests.Namespaces;
 
 /// <summary>A firewall forgets a proxy's connections to a leader that goes on answering new ones.</summary>

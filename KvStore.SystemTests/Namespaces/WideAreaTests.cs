@@ -1,5 +1,3 @@
-using Xunit.Abstractions;
-
 namespace KvStore.SystemTests.Namespaces;
 
 /// <summary>
@@ -52,11 +50,12 @@ public sealed class WideAreaTests(ITestOutputHelper output)
 
         // The leader is idle for most of the time between two bursts.
         using var bursts = new PeriodicTimer(TimeSpan.FromSeconds(10));
-        for (var burst = 0; burst < 60 && await bursts.WaitForNextTickAsync(); burst++)
+        for (var burst = 0; burst < 60 && await bursts.WaitForNextTickAsync(TestRun.Token); burst++)
         {
             for (var i = 0; i < Writes; i++)
             {
-                Assert.True((await cluster.Leader.WriteAsync($"{i}", $"{burst}")).IsAcknowledged);
+                var write = await cluster.Leader.WriteAsync($"{i}", $"{burst}", cancellationToken: TestRun.Token);
+                Assert.True(write.IsAcknowledged);
             }
         }
 

@@ -1,14 +1,15 @@
 using KvStore.Client;
 using KvStore.SystemTests.Libraries;
 using KvStore.Tests.Cli;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Upgrade;
 
-/// <summary>Runs one shard of the last release beside one of this build.</summary>
+/// <summary>Runs one shard of a release beside one of this build.</summary>
 [Collection(ExclusiveTests.Name)]
 public sealed class MixedShardTests(ITestOutputHelper output)
 {
+    private static string ReleaseWithoutIncarnations => Prerequisites.Releases[FormatVersions.Sharding];
+
     [Theory]
     [InlineData(0)]
     [InlineData(1)]
@@ -40,7 +41,7 @@ public sealed class MixedShardTests(ITestOutputHelper output)
     {
         using var folder = new TemporaryFolder();
         await using var shards = new ShardedProcesses(output, count: 2);
-        shards.SetBuild(0, Prerequisites.LastRelease);
+        shards.SetBuild(0, ReleaseWithoutIncarnations);
         await shards.StartAsync(..1);
         await shards.StartAsync(1..);
         await shards.Primaries[0].ExecuteAsync("SET a 1");
@@ -69,7 +70,7 @@ public sealed class MixedShardTests(ITestOutputHelper output)
     {
         await using var shards = new ShardedProcesses(output, count: 4);
         var client = shards.CreateClient();
-        shards.SetBuild(2, Prerequisites.LastRelease);
+        shards.SetBuild(2, ReleaseWithoutIncarnations);
         await shards.StartAsync(..1);
         await shards.Primaries[0].ExecuteAsync("SET a 1");
 

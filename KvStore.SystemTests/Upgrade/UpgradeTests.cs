@@ -2,13 +2,12 @@ using System.Text.Json;
 using KvStore.SystemTests.Crash;
 using KvStore.Tests.Cli;
 using KvStore.Tests.Redis;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Upgrade;
 
-/// <summary>Runs the last release and this build in one cluster, and opens the data of the oldest release.</summary>
+/// <summary>Runs the last release and this build in one cluster, and opens the data of every release.</summary>
 [Collection(ExclusiveTests.Name)]
-public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDisposable
+public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime
 {
     // Three reply tables that cover each kind of stored data. One release creates the data, another modifies it, and
     // both read it. "@" stands for a key prefix.
@@ -92,6 +91,12 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
     private readonly TemporaryFolder _folder = new();
     private int? _writeQuorum = 1; // Takes effect at the first use of the cluster.
 
+    public static MatrixTheoryData<int, string> FormatsAndKinds =>
+        new(Prerequisites.Releases.Keys, ["store", "backup", "snapshot"]);
+
+    public static MatrixTheoryData<int, bool> PeerFormatsAndProxies =>
+        new(Prerequisites.Releases.Keys.Where(format => format >= FormatVersions.OldestPeer), [true, false]);
+
     private static string LastRelease => Prerequisites.LastRelease;
 
     private static string ThisBuild => ProcessCluster.ThisBuild;
@@ -99,21 +104,24 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
     private ProcessCluster Cluster =>
         field ??= new(output) { Size = 3, Build = LastRelease, WriteQuorum = _writeQuorum, WriteTimeoutMs = 2_500 };
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync() => await Cluster.DisposeAsync();
-
-    public void Dispose() => _folder.Dispose();
+    public async ValueTask DisposeAsync()
+    {
+        await Cluster.DisposeAsync();
+        _folder.Dispose();
+    }
 
     [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public async Task A_cluster_can_be_upgraded_and_rolled_back_while_clients_write(bool isProxyUpgraded)
+    [MemberData(nameof(PeerFormatsAndProxies))]
+    public async Task A_cluster_can_be_upgraded_and_rolled_back_while_clients_write(int format, bool isProxyUpgraded)
     {
+        var release = Prerequisites.Releases[format];
+        Cluster.Nodes.ToList().ForEach(node => node.Build = release);
         await Cluster.StartAsync();
 
         // The proxy of either release serves the nodes of both, so they can be upgraded in any order.
-        await using var proxy = await Cluster.StartProxyAsync(isProxyUpgraded ? ThisBuild : LastRelease);
+        await using var proxy = await Cluster.StartProxyAsync(isProxyUpgraded ? ThisBuild : release);
         await using var writer = new ProxyWriter(proxy, output);
         var history = new LinearizabilityWorkload(Cluster, "upgrade-", seed: 1);
         await using (history)
@@ -122,27 +130,31 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
             await writer.WaitForWriteAsync();
             await RunAsync(Create, "old-", "late-");
 
-            // A leader of the last release writes to an upgraded follower.
+            // A leader of the release writes to an upgraded follower.
             await ReplaceAsync(ThisBuild, Cluster.Followers[0]);
             await writer.WaitForWriteAsync();
             await RunAsync(Create, "old-leader-");
 
-            // An upgraded leader writes to a follower of the last release.
+            // An upgraded leader writes to a follower of the release.
             await ReplaceAsync(ThisBuild, Cluster.Leader);
             await writer.WaitForWriteAsync();
             await RunAsync(Create, "new-leader-");
             await RunAsync(Modify, "old-", "old-leader-");
 
-            // The format stays while one node has the last release, so the others can be rolled back.
+            // The format stays while one node has the release, so the others can be rolled back.
             Assert.False(HasFormat(FormatVersions.Latest));
-            await ReplaceAsync(LastRelease, Cluster.Leader, Cluster.Followers[0]);
+            await ReplaceAsync(release, Cluster.Leader, Cluster.Followers[0]);
             await writer.WaitForWriteAsync();
             await RunAsync(Modify, "new-leader-");
             await RunAsync(Verify, "old-", "old-leader-", "new-leader-");
 
             await ReplaceAsync(ThisBuild, Cluster.Nodes);
             await writer.WaitForWriteAsync();
-            await Eventually.IsTrueAsync("the latest format", () => Task.FromResult(HasFormat(FormatVersions.Latest)));
+            if (format < FormatVersions.Latest)
+            {
+                await Eventually.IsTrueAsync("the new format", () => Task.FromResult(HasFormat(FormatVersions.Latest)));
+            }
+
             await RunAsync(Create, "new-");
             await RunAsync(Modify, "late-", "new-");
             await RunAsync(Verify, "old-", "old-leader-", "late-", "new-leader-", "new-");
@@ -238,12 +250,10 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
     }
 
     [Theory]
-    [InlineData("store")]
-    [InlineData("backup")]
-    [InlineData("snapshot")]
-    public async Task This_build_opens_what_the_oldest_release_wrote(string kind)
+    [MemberData(nameof(FormatsAndKinds))]
+    public async Task This_build_opens_what_a_release_wrote(int format, string kind)
     {
-        Cluster.Nodes.ToList().ForEach(node => node.Build = Prerequisites.OldestRelease);
+        Cluster.Nodes.ToList().ForEach(node => node.Build = Prerequisites.Releases[format]);
         await SaveAndRestoreAsync(kind);
 
         Cluster.Nodes.ToList().ForEach(node => node.Build = ThisBuild);
@@ -261,20 +271,19 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime, IDi
     {
         Cluster.Nodes.ToList().ForEach(node => node.Build = ThisBuild);
         await Cluster.StartAsync();
-        await using var proxy = await Cluster.StartProxyAsync(Prerequisites.OldestRelease);
+        await using var proxy = await Cluster.StartProxyAsync(Prerequisites.Releases[FormatVersions.Oldest]);
         Assert.StartsWith("-ERR The proxy is too old", await proxy.ExecuteAsync("PING"));
 
         var outdated = Cluster.Followers[0];
         await outdated.KillAsync();
         outdated.DeleteData();
-        outdated.Build = Prerequisites.OldestRelease;
+        outdated.Build = Prerequisites.Releases[FormatVersions.Oldest];
         Cluster.Start(outdated);
 
-        await Eventually.IsTrueAsync(
-            "the refusal", () => Task.FromResult(Cluster.Log.Find("too old to share a cluster").Any()));
+        await Cluster.Log.WaitForAsync("too old to share a cluster");
     }
 
-    private bool HasFormat(int format) => Cluster.Log.Find($"Upgraded the cluster to format {format}").Any();
+    private bool HasFormat(int format) => Cluster.Log.Find($"Upgraded the cluster to format {format}").Count > 0;
 
     // Writes data, and kills the cluster. It then has its stores, or one restored from a backup or a snapshot.
     private async Task SaveAndRestoreAsync(string kind)

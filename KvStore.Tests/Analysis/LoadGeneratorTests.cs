@@ -17,20 +17,21 @@ public sealed class LoadGeneratorTests
         var keys = Enumerable.Range(0, KeyCount);
         var load = new LoadGenerator(RedisProtocol.CreateRead());
         var run = Task.Run(
-            () => load.Run(endPoint, connectionCount: 1, keys, TimeSpan.MaxValue, CancellationToken.None));
+            () => load.Run(endPoint, connectionCount: 1, keys, TimeSpan.MaxValue, CancellationToken.None),
+            TestRun.Token);
 
-        using var client = await server.AcceptTcpClientAsync();
+        using var client = await server.AcceptTcpClientAsync(TestRun.Token);
         using var requests = new StreamReader(client.GetStream());
         var requestedKeys = new List<string>();
         while (requestedKeys.Count < KeyCount)
         {
-            var line = await requests.ReadLineAsync();
+            var line = await requests.ReadLineAsync(TestRun.Token);
             Assert.NotNull(line);
             if (line.StartsWith("key", StringComparison.Ordinal))
             {
                 requestedKeys.Add(line);
                 var reply = requestedKeys.Count % 3 == 0 ? "$-1\r\n" : "$1\r\nv\r\n";
-                await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes(reply));
+                await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes(reply), TestRun.Token);
             }
         }
 
@@ -54,17 +55,18 @@ public sealed class LoadGeneratorTests
         var rampUp = TimeSpan.FromSeconds(rampUpSeconds);
         var load = new LoadGenerator(RedisProtocol.CreateRead()) { Time = time, RampUp = rampUp };
         var run = Task.Run(
-            () => load.Run(endPoint, connectionCount: 1, keys, TimeSpan.FromSeconds(10), CancellationToken.None));
+            () => load.Run(endPoint, connectionCount: 1, keys, TimeSpan.FromSeconds(10), CancellationToken.None),
+            TestRun.Token);
 
-        using var client = await server.AcceptTcpClientAsync();
+        using var client = await server.AcceptTcpClientAsync(TestRun.Token);
         using var requests = new StreamReader(client.GetStream());
         var latencies = new Queue<int>(seconds);
-        while (await requests.ReadLineAsync() is { } line)
+        while (await requests.ReadLineAsync(TestRun.Token) is { } line)
         {
             if (line.StartsWith("key", StringComparison.Ordinal))
             {
                 time.Advance(TimeSpan.FromSeconds(latencies.Dequeue()));
-                await client.GetStream().WriteAsync("$1\r\nv\r\n"u8.ToArray());
+                await client.GetStream().WriteAsync("$1\r\nv\r\n"u8.ToArray(), TestRun.Token);
             }
         }
 

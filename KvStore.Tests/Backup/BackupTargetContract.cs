@@ -19,7 +19,7 @@ public abstract class BackupTargetContract : IDisposable
 
     private protected IBackupTarget Target => _target.Value;
 
-    public void Dispose()
+    public virtual void Dispose()
     {
         Target.Dispose();
         GC.SuppressFinalize(this);
@@ -36,36 +36,36 @@ public abstract class BackupTargetContract : IDisposable
         Random.Shared.NextBytes(buffer);
         var content = buffer.AsMemory(1, sizeBytes);
 
-        await Target.PutAsync("a/b/object.bin", content, default);
+        await Target.PutAsync("a/b/object.bin", content, TestRun.Token);
 
-        var stored = await Target.GetAsync("a/b/object.bin", default);
+        var stored = await Target.GetAsync("a/b/object.bin", TestRun.Token);
         Assert.NotNull(stored);
         Assert.True(content.Span.SequenceEqual(stored));
-        Assert.Equal([new BackupObject("a/b/object.bin", sizeBytes)], await Target.ListAsync("", default));
+        Assert.Equal([new BackupObject("a/b/object.bin", sizeBytes)], await Target.ListAsync("", TestRun.Token));
     }
 
     [Fact]
     public async Task A_missing_object_is_null_and_deleting_it_succeeds()
     {
-        Assert.Empty(await Target.ListAsync("", default));
-        Assert.Empty(await Target.ListAsync("no/such/", default));
-        Assert.Null(await Target.GetAsync("no/such/object", default));
-        await Target.DeleteAsync("no/such/object", default);
+        Assert.Empty(await Target.ListAsync("", TestRun.Token));
+        Assert.Empty(await Target.ListAsync("no/such/", TestRun.Token));
+        Assert.Null(await Target.GetAsync("no/such/object", TestRun.Token));
+        await Target.DeleteAsync("no/such/object", TestRun.Token);
     }
 
     [Fact]
     public async Task A_put_replaces_the_object_and_a_delete_removes_only_that_object()
     {
-        await Target.PutAsync("log/1", "a longer value"u8.ToArray(), default);
-        await Target.PutAsync("log/1", "short"u8.ToArray(), default);
+        await Target.PutAsync("log/1", "a longer value"u8.ToArray(), TestRun.Token);
+        await Target.PutAsync("log/1", "short"u8.ToArray(), TestRun.Token);
         await PutAsync("log/10");
-        Assert.Equal("short"u8.ToArray(), await Target.GetAsync("log/1", default));
+        Assert.Equal("short"u8.ToArray(), await Target.GetAsync("log/1", TestRun.Token));
 
-        await Target.DeleteAsync("log/1", default);
+        await Target.DeleteAsync("log/1", TestRun.Token);
 
-        Assert.Null(await Target.GetAsync("log/1", default));
+        Assert.Null(await Target.GetAsync("log/1", TestRun.Token));
         Assert.Equal(["log/10"], await ListAsync(""));
-        await Target.DeleteAsync("log/10", default);
+        await Target.DeleteAsync("log/10", TestRun.Token);
         Assert.Empty(await ListAsync(""));
         await PutAsync("log/2");
         Assert.Equal(["log/2"], await ListAsync(""));
@@ -100,10 +100,10 @@ public abstract class BackupTargetContract : IDisposable
     public async Task Targets_whose_locations_start_alike_are_separate()
     {
         using var other = CreateTarget("cluster2");
-        await other.PutAsync("object", new byte[1], default);
+        await other.PutAsync("object", new byte[1], TestRun.Token);
 
         Assert.Empty(await ListAsync(""));
-        Assert.Null(await Target.GetAsync("object", default));
+        Assert.Null(await Target.GetAsync("object", TestRun.Token));
     }
 
     [Theory]
@@ -114,7 +114,7 @@ public abstract class BackupTargetContract : IDisposable
     [InlineData("a/.b")]
     [InlineData("a b")]
     public async Task A_name_that_is_not_portable_is_refused(string name) =>
-        await Assert.ThrowsAsync<ArgumentException>(() => Target.PutAsync(name, new byte[1], default));
+        await Assert.ThrowsAsync<ArgumentException>(() => Target.PutAsync(name, new byte[1], TestRun.Token));
 
     [Fact]
     public async Task Cancellation_is_not_reported_as_a_failure_of_the_target() =>

@@ -3,7 +3,7 @@ using KvStore.Backup;
 namespace KvStore.Tests.Backup;
 
 /// <summary>The contract of a target, and what only a directory can get wrong.</summary>
-public sealed class DirectoryTargetTests : BackupTargetContract, IAsyncLifetime
+public sealed class DirectoryTargetTests : BackupTargetContract
 {
     private readonly TemporaryFolder _folder = new();
 
@@ -12,12 +12,10 @@ public sealed class DirectoryTargetTests : BackupTargetContract, IAsyncLifetime
 
     private string TemporaryDirectory => Path.Combine(Target.Location, DirectoryTarget.TemporaryDirectoryName);
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public Task DisposeAsync()
+    public override void Dispose()
     {
+        base.Dispose();
         _folder.Dispose();
-        return Task.CompletedTask;
     }
 
     [Fact]
@@ -26,8 +24,8 @@ public sealed class DirectoryTargetTests : BackupTargetContract, IAsyncLifetime
         await PutAsync("first");
         var abandoned = Path.Combine(TemporaryDirectory, "abandoned");
         var inProgress = Path.Combine(TemporaryDirectory, "in-progress");
-        await File.WriteAllTextAsync(abandoned, "half");
-        await File.WriteAllTextAsync(inProgress, "half");
+        await File.WriteAllTextAsync(abandoned, "half", TestRun.Token);
+        await File.WriteAllTextAsync(inProgress, "half", TestRun.Token);
         File.SetLastWriteTimeUtc(abandoned, DateTime.UtcNow.AddDays(-2));
 
         await PutAsync("second");
@@ -53,7 +51,7 @@ public sealed class DirectoryTargetTests : BackupTargetContract, IAsyncLifetime
     {
         await PutAsync("a/b/c");
 
-        await Target.DeleteAsync("a/b/c", default);
+        await Target.DeleteAsync("a/b/c", TestRun.Token);
 
         Assert.Equal([TemporaryDirectory], Directory.GetFileSystemEntries(Target.Location));
     }

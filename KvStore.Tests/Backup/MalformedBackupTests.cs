@@ -49,9 +49,9 @@ public sealed class MalformedBackupTests
     public async Task A_malformed_object_counts_as_damaged(string problem)
     {
         var target = DamagedObjects[problem](SampleBackup.Create());
-        var history = await BackupHistory.LoadAsync(target, SampleBackup.ClusterId, default);
+        var history = await BackupHistory.LoadAsync(target, SampleBackup.ClusterId, TestRun.Token);
 
-        Assert.NotEmpty((await BackupVerifier.VerifyAsync(target, history, progress: null, default)).Damaged);
+        Assert.NotEmpty((await BackupVerifier.VerifyAsync(target, history, progress: null, TestRun.Token)).Damaged);
         await Assert.ThrowsAsync<BackupException>(() => RestoreAsync(target));
     }
 

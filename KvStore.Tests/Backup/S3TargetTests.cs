@@ -22,9 +22,9 @@ public sealed class S3TargetTests : IAsyncLifetime
 
     private WebApplication? _server;
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         if (_server is not null)
         {
@@ -40,7 +40,7 @@ public sealed class S3TargetTests : IAsyncLifetime
             received = $"{http.Request.Path} {await new StreamReader(http.Request.Body).ReadToEndAsync()}");
         using var target = new S3Target(_settings);
 
-        await target.PutAsync("log/1", "content"u8.ToArray(), default);
+        await target.PutAsync("log/1", "content"u8.ToArray(), TestRun.Token);
 
         Assert.Equal("/bucket/shop/log/1 content", received);
     }
@@ -53,7 +53,7 @@ public sealed class S3TargetTests : IAsyncLifetime
             : FormatPage(token: "next", "c", "folder/", "b")));
         using var target = new S3Target(_settings);
 
-        Assert.Equal(["a", "b", "c"], (await target.ListAsync("", default)).Select(item => item.Name));
+        Assert.Equal(["a", "b", "c"], (await target.ListAsync("", TestRun.Token)).Select(item => item.Name));
     }
 
     // rclone 1.73 does this when the object that a continuation token names has been deleted.
@@ -65,7 +65,7 @@ public sealed class S3TargetTests : IAsyncLifetime
         await ServeAsync(http => http.Response.WriteAsync(pages.Dequeue()));
         using var target = new S3Target(_settings);
 
-        Assert.Equal(["a", "b", "c"], (await target.ListAsync("", default)).Select(item => item.Name));
+        Assert.Equal(["a", "b", "c"], (await target.ListAsync("", TestRun.Token)).Select(item => item.Name));
     }
 
     [Fact]
@@ -74,7 +74,7 @@ public sealed class S3TargetTests : IAsyncLifetime
         await ServeAsync(http => http.Response.WriteAsync(FormatPage(token: "same", "a")));
         using var target = new S3Target(_settings);
 
-        await AssertFailsAsync(target.ListAsync("", default), "without a new token");
+        await AssertFailsAsync(target.ListAsync("", TestRun.Token), "without a new token");
     }
 
     [Theory]
@@ -91,7 +91,7 @@ public sealed class S3TargetTests : IAsyncLifetime
         });
         using var target = new S3Target(_settings);
 
-        await AssertFailsAsync(target.GetAsync("object", default), expected);
+        await AssertFailsAsync(target.GetAsync("object", TestRun.Token), expected);
     }
 
     [Fact]
@@ -101,7 +101,7 @@ public sealed class S3TargetTests : IAsyncLifetime
         using var target = new S3Target(
             _settings with { Endpoint = new Uri($"http://{server.Address}"), Timeout = TimeSpan.FromSeconds(0.5) });
 
-        await AssertFailsAsync(target.PutAsync("object", new byte[1], default), "did not respond for 0.5 s");
+        await AssertFailsAsync(target.PutAsync("object", new byte[1], TestRun.Token), "did not respond for 0.5 s");
     }
 
     [Fact]
@@ -115,7 +115,7 @@ public sealed class S3TargetTests : IAsyncLifetime
         });
         using var target = new S3Target(_settings with { Timeout = TimeSpan.FromSeconds(1) });
 
-        await AssertFailsAsync(target.GetAsync("object", default), "did not respond for 1 s");
+        await AssertFailsAsync(target.GetAsync("object", TestRun.Token), "did not respond for 1 s");
     }
 
     private static string FormatPage(string? token, params string[] names)

@@ -90,7 +90,7 @@ public sealed class BackupCommandTests(BackupCommandTests.Backups backups)
         }
 
         var segment = Directory.GetFiles(copy, $"{backups.LastIndex:D16}-*", SearchOption.AllDirectories).Single();
-        await File.AppendAllTextAsync(segment, "!");
+        await File.AppendAllTextAsync(segment, "!", TestRun.Token);
 
         var verified = (await RunAsync("verify", "--url", copy)).AssertExitCode(3);
         var damage = $"{Path.GetFileName(segment)} does not match its SHA-256";
@@ -134,7 +134,7 @@ public sealed class BackupCommandTests(BackupCommandTests.Backups backups)
     }
 
     /// <summary>The backups that a cluster left behind.</summary>
-    public sealed class Backups : IAsyncLifetime, IDisposable
+    public sealed class Backups : IAsyncLifetime
     {
         private const string Writes = """
             MSET a 1 b 2 c 3 d 4 → +OK
@@ -157,7 +157,7 @@ public sealed class BackupCommandTests(BackupCommandTests.Backups backups)
 
         public long LastIndex { get; private set; }
 
-        public async Task InitializeAsync()
+        public async ValueTask InitializeAsync()
         {
             await using var cluster = await TestCluster.StartAsync(
                 new TestCluster { Size = 2, Settings = { ["BACKUP_URL"] = Url, ["ALLOW_FLUSH"] = "true" } });
@@ -178,8 +178,10 @@ public sealed class BackupCommandTests(BackupCommandTests.Backups backups)
                 "the last write to be archived");
         }
 
-        public Task DisposeAsync() => Task.CompletedTask;
-
-        public void Dispose() => _folder.Dispose();
+        public ValueTask DisposeAsync()
+        {
+            _folder.Dispose();
+            return ValueTask.CompletedTask;
+        }
     }
 }

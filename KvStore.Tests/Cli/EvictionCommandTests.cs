@@ -7,9 +7,9 @@ public sealed class EvictionCommandTests : IAsyncLifetime
 {
     private readonly TestCluster _cluster = new() { Size = 2 };
 
-    public Task InitializeAsync() => _cluster.InitializeAsync();
+    public ValueTask InitializeAsync() => _cluster.InitializeAsync();
 
-    public Task DisposeAsync() => _cluster.DisposeAsync();
+    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
     [Fact]
     public async Task A_limit_appears_in_the_table_the_metrics_and_the_data_of_the_page()
@@ -20,7 +20,7 @@ public sealed class EvictionCommandTests : IAsyncLifetime
         var table = (await RunAsync("show")).AssertSuccess().Output;
 
         Assert.Matches(@"\n0 +0 +0 B +none +noeviction\s+3 +1 +55 B +2.0 MiB +volatile-ttl\s", table);
-        var metrics = await _cluster.Client.GetStringAsync("/metrics");
+        var metrics = await _cluster.Client.GetStringAsync("/metrics", TestRun.Token);
         Assert.Matches(@"\nkvstore_database_size_bytes\{.*database=""3"".*policy=""volatile-ttl"".*\} 55\b", metrics);
         Assert.Matches(@"\nkvstore_database_limit_bytes\{.*database=""3"".*\} 2097152\b", metrics);
         Assert.Matches(@"\nkvstore_evicted_keys_total(\{.*\})? 0\b", metrics);

@@ -10,7 +10,7 @@ namespace KvStore.Tests.Cli;
 /// <summary>
 /// <c>kvstore export FILE</c> and <c>redis-cli --rdb</c>. KvStore.SystemTests loads the files into real servers.
 /// </summary>
-public sealed class ExportFileTests : IAsyncLifetime, IDisposable
+public sealed class ExportFileTests : IAsyncLifetime
 {
     private readonly TemporaryFolder _folder = new();
     private readonly TemporaryFolder _backups = new();
@@ -20,13 +20,12 @@ public sealed class ExportFileTests : IAsyncLifetime, IDisposable
 
     private int Port => _cluster.Leader.RedisPort;
 
-    public async Task InitializeAsync() => _cluster = await TestCluster.StartAsync(
+    public async ValueTask InitializeAsync() => _cluster = await TestCluster.StartAsync(
         new() { Size = 2, Settings = { ["BACKUP_URL"] = _backups.Path, ["ALLOW_FLUSH"] = "true" } });
 
-    public Task DisposeAsync() => _cluster.DisposeAsync();
-
-    public void Dispose()
+    public async ValueTask DisposeAsync()
     {
+        await _cluster.DisposeAsync();
         _folder.Dispose();
         _backups.Dispose();
     }
@@ -46,7 +45,8 @@ public sealed class ExportFileTests : IAsyncLifetime, IDisposable
 
         Assert.StartsWith("Exported 17 keys at index ", result.Output, StringComparison.Ordinal);
         Assert.Contains("17 keys exported", result.Error, StringComparison.Ordinal);
-        Assert.Equal(magic, Encoding.ASCII.GetString(await File.ReadAllBytesAsync(FilePath), 0, magic.Length));
+        Assert.Equal(
+            magic, Encoding.ASCII.GetString(await File.ReadAllBytesAsync(FilePath, TestRun.Token), 0, magic.Length));
         await RunAsync(Port, "FLUSHALL", "FUNCTION FLUSH");
         (await KvStoreCli.RunAsync("import", FilePath, "--to", _cluster.Leader.RedisAddress)).AssertSuccess();
         Assert.Equal(expected, await RunAsync(Port, reads));
@@ -77,7 +77,7 @@ public sealed class ExportFileTests : IAsyncLifetime, IDisposable
 
         (await ExportAsync()).AssertSuccess();
 
-        Assert.Single(Assert.Single(ReadKeys(await File.ReadAllBytesAsync(FilePath))).Value!.Elements);
+        Assert.Single(Assert.Single(ReadKeys(await File.ReadAllBytesAsync(FilePath, TestRun.Token))).Value!.Elements);
     }
 
     [Fact]
@@ -92,13 +92,14 @@ public sealed class ExportFileTests : IAsyncLifetime, IDisposable
             {
                 await RunAsync(Port, [.. Enumerable.Range(0, 200).Select(account => $"{Transfer} {account}")]);
             }
-        });
+        }, TestRun.Token);
 
         var indexes = new HashSet<long>();
         while (indexes.Count < 5 && !transfers.IsCompleted)
         {
             indexes.Add((await ExportAsync("--json")).AssertSuccess().Json.GetProperty("files")[0].GetInt64("index"));
-            var balances = ReadKeys(await File.ReadAllBytesAsync(FilePath)).Select(key => key.Value!.Elements[0])
+            var balances = ReadKeys(await File.ReadAllBytesAsync(FilePath, TestRun.Token))
+                .Select(key => key.Value!.Elements[0])
                 .Select(element => element.Value.IsEmpty ? element.Name : element.Value);
             Assert.Equal(0, balances.Sum(text => long.Parse(text.Span, CultureInfo.InvariantCulture)));
             File.Delete(FilePath);
@@ -120,7 +121,7 @@ public sealed class ExportFileTests : IAsyncLifetime, IDisposable
         await Eventually.IsTrueAsync(
             "the index to be archived", async () => (await ExportAsync("--index", $"{index}")).ExitCode == 0);
 
-        var names = ReadKeys(await File.ReadAllBytesAsync(FilePath)).Select(key => key.Name.ToArray());
+        var names = ReadKeys(await File.ReadAllBytesAsync(FilePath, TestRun.Token)).Select(key => key.Name.ToArray());
         Assert.Equal(["early", "list"], names.Select(Encoding.UTF8.GetString));
         (await ExportAsync("--url", _backups.Path)).AssertError(1, "already exists");
     }

@@ -8,7 +8,7 @@ namespace KvStore.Tests.Cli;
 
 /// <summary><c>kvstore export --to</c>, into another cluster. KvStore.SystemTests covers real servers.</summary>
 [Trait(Speed.Trait, Speed.Medium)]
-public sealed class ExportToServerTests : IAsyncLifetime, IDisposable
+public sealed class ExportToServerTests : IAsyncLifetime
 {
     private readonly TestCluster _source = new() { Size = 3, Settings = { ["ALLOW_FLUSH"] = "true" } };
     private readonly TestCluster _target = new() { Size = 1 };
@@ -18,15 +18,15 @@ public sealed class ExportToServerTests : IAsyncLifetime, IDisposable
 
     private int Target => _target.GetRedisPort("leader");
 
-    public Task InitializeAsync() => Task.WhenAll(_source.InitializeAsync(), _target.InitializeAsync());
+    public async ValueTask InitializeAsync() =>
+        await Task.WhenAll(_source.InitializeAsync().AsTask(), _target.InitializeAsync().AsTask());
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _interrupt.CancelAsync();
-        await Task.WhenAll(_source.DisposeAsync(), _target.DisposeAsync());
+        await Task.WhenAll(_source.DisposeAsync().AsTask(), _target.DisposeAsync().AsTask());
+        _interrupt.Dispose();
     }
-
-    public void Dispose() => _interrupt.Dispose();
 
     [Fact]
     public async Task Writes_deletions_TTLs_flushes_swaps_and_functions_are_followed()

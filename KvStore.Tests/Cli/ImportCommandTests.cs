@@ -7,7 +7,7 @@ namespace KvStore.Tests.Cli;
 /// <c>kvstore import</c> from RDB files and from another cluster. KvStore.SystemTests covers real Redis servers.
 /// </summary>
 [Collection(FlushableCluster.Name)]
-public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetime, IDisposable
+public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetime
 {
     // RDB opcodes, and the value types of a string and a set.
     private const byte SelectDatabase = 0xFE;
@@ -24,11 +24,13 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
 
     private RedisEndpoint Leader => new(new Uri($"redis://127.0.0.1:{cluster.GetRedisPort("leader")}"), null);
 
-    public async Task InitializeAsync() => Assert.Equal("+OK", await ExecuteOnTargetAsync("FLUSHALL"));
+    public async ValueTask InitializeAsync() => Assert.Equal("+OK", await ExecuteOnTargetAsync("FLUSHALL"));
 
-    public Task DisposeAsync() => Task.CompletedTask;
-
-    public void Dispose() => _folder.Dispose();
+    public ValueTask DisposeAsync()
+    {
+        _folder.Dispose();
+        return ValueTask.CompletedTask;
+    }
 
     [Fact]
     public async Task An_RDB_file_replaces_keys_of_the_same_name()
@@ -162,16 +164,17 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
         var environment = new Dictionary<string, string?> { ["TLS_CA_CERT_FILE"] = authority.CaCertificateFile };
 
         string[] command = ["import", $"rediss://:p%40ss@{address}", "--to", Target, "--once", "--json"];
-        var report = (await KvStoreCli.RunAsync(command, environment)).AssertSuccess().Json;
+        var report = (await KvStoreCli.RunAsync(command, environment, TestRun.Token)).AssertSuccess().Json;
 
         Assert.Equal(1, report.GetInt64("keys_copied"));
         Assert.Equal("extra", Assert.Single(report.GetProperty("extra_keys").EnumerateArray()).GetString("key"));
         Assert.Equal("$6 Soroca", await ExecuteOnTargetAsync("GET city"));
 
         (await KvStoreCli.RunAsync(command)).AssertError(1, "TLS_CA_CERT_FILE");
-        (await KvStoreCli.RunAsync(["import", Target, "--to", $"rediss://{address}"], environment))
+        (await KvStoreCli.RunAsync(["import", Target, "--to", $"rediss://{address}"], environment, TestRun.Token))
             .AssertError(1, "requires a password");
-        var rejected = await KvStoreCli.RunAsync(["import", Target, "--to", $"rediss://:guess@{address}"], environment);
+        var rejected = await KvStoreCli.RunAsync(
+            ["import", Target, "--to", $"rediss://:guess@{address}"], environment, TestRun.Token);
         rejected.AssertError(1, "WRONGPASS");
         Assert.DoesNotContain("guess", rejected.Error, StringComparison.Ordinal);
     }
@@ -188,7 +191,7 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
         forwarder.Add(RespClient.Command("SET k v"));
         await ExecuteOnTargetAsync("ACL SETUSER importer -select");
 
-        var sending = Task.Run(forwarder.SendBatch);
+        var sending = Task.Run(forwarder.SendBatch, TestRun.Token);
         await Eventually.IsTrueAsync(
             "SELECT to be refused",
             async () => (await ExecuteOnTargetAsync("ACL LOG")).Contains("importer", StringComparison.Ordinal));
@@ -350,7 +353,7 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
     public async Task An_invalid_or_truncated_file_is_an_error(string content, string error)
     {
         var file = Path.Combine(_folder.Path, "dump.rdb");
-        await File.WriteAllTextAsync(file, content);
+        await File.WriteAllTextAsync(file, content, TestRun.Token);
 
         (await KvStoreCli.RunAsync("import", file, "--to", Target)).AssertError(1, error);
     }

@@ -9,9 +9,9 @@ public sealed class MemberCommandTests : IAsyncLifetime
 
     private readonly TestCluster _cluster = new() { Size = 3, Secret = Secret, Settings = { ["WRITE_QUORUM"] = "1" } };
 
-    public Task InitializeAsync() => _cluster.InitializeAsync();
+    public ValueTask InitializeAsync() => _cluster.InitializeAsync();
 
-    public Task DisposeAsync() => _cluster.DisposeAsync();
+    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
     [Fact]
     public async Task A_node_is_a_learner_until_it_starts_and_catches_up()
@@ -47,7 +47,8 @@ public sealed class MemberCommandTests : IAsyncLifetime
         using var folder = new TemporaryFolder();
         string[] save = ["snapshot", "save", Path.Combine(folder.Path, "snapshot"), "--node"];
         var nodes = $"{_cluster.Leader.Url},{_cluster.GetUrl("follower1")}";
-        (await KvStoreCli.RunAsync([.. save, nodes], new() { ["CLUSTER_SECRET"] = Secret })).AssertSuccess();
+        (await KvStoreCli.RunAsync([.. save, nodes], new() { ["CLUSTER_SECRET"] = Secret }, TestRun.Token))
+            .AssertSuccess();
 
         (await RunAsync("leader", $"member add leader {_cluster.Leader.Url} --wait")).AssertSuccess();
     }

@@ -7,7 +7,7 @@ public sealed class ReadReplicaCommandTests : IAsyncLifetime
 {
     private readonly TestCluster _cluster = new() { Size = 3, Settings = { ["ZONE"] = "east" } };
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await _cluster.InitializeAsync();
         var replica = await _cluster.StartJoiningNodeAsync(
@@ -17,7 +17,7 @@ public sealed class ReadReplicaCommandTests : IAsyncLifetime
             "to record every zone", status => status.GetArray("members").All(member => member.HasProperty("zone")));
     }
 
-    public Task DisposeAsync() => _cluster.DisposeAsync();
+    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
     [Fact]
     public async Task A_read_replica_counts_only_while_it_is_promoted()

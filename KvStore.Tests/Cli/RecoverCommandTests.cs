@@ -1,12 +1,9 @@
-using System.Diagnostics.CodeAnalysis;
 using System.Net;
-using Xunit.Abstractions;
 
 namespace KvStore.Tests.Cli;
 
 /// <summary><c>kvstore recover</c> with real processes: three voters in three zones, and a read replica.</summary>
 [Trait(Speed.Trait, Speed.Medium)]
-[SuppressMessage("Design", "CA1001", Justification = "xunit calls DisposeAsync.")]
 public sealed class RecoverCommandTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private readonly ProcessCluster _cluster = new(output) { Size = 3, WriteQuorum = null };
@@ -15,7 +12,7 @@ public sealed class RecoverCommandTests(ITestOutputHelper output) : IAsyncLifeti
 
     private ProcessNode[] Voters => [.. _cluster.Nodes.Take(3)];
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         Array.ForEach(Voters, node => node.Settings["ZONE"] = $"zone-of-{node.Id}");
         await _cluster.StartAsync();
@@ -26,7 +23,7 @@ public sealed class RecoverCommandTests(ITestOutputHelper output) : IAsyncLifeti
         await _cluster.WaitForConvergenceAsync();
     }
 
-    public async Task DisposeAsync() => await _cluster.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _cluster.DisposeAsync();
 
     [Fact]
     public async Task A_read_replica_takes_over_and_the_old_cluster_cannot_return()

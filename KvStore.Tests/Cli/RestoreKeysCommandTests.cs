@@ -11,13 +11,13 @@ namespace KvStore.Tests.Cli;
 
 /// <summary><c>kvstore backup restore-keys</c>, which is given only a follower's HTTP address and the secret.</summary>
 [Trait(Speed.Trait, Speed.Medium)]
-public sealed class RestoreKeysCommandTests : IAsyncLifetime, IDisposable
+public sealed class RestoreKeysCommandTests : IAsyncLifetime
 {
     private readonly TemporaryFolder _backups = new();
     private TestCluster _cluster = null!;
     private RedisClient _client = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _cluster = await TestCluster.StartAsync(new()
         {
@@ -29,10 +29,9 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime, IDisposable
         _client = await _cluster.Leader.ConnectRedisAsync();
     }
 
-    public Task DisposeAsync() => _cluster.DisposeAsync();
-
-    public void Dispose()
+    public async ValueTask DisposeAsync()
     {
+        await _cluster.DisposeAsync();
         _client.Dispose();
         _backups.Dispose();
     }
@@ -110,7 +109,7 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime, IDisposable
         await cluster.StopNodeAsync("leader");
 
         var restorer = new KeyRestorer(replaces: false, isDryRun: false);
-        await Task.Run(() => restorer.Write(connection, keys));
+        await Task.Run(() => restorer.Write(connection, keys), TestRun.Token);
 
         Assert.Equal((2, 0), (restorer.KeptCount, restorer.RestoredCount));
         Assert.Empty(restorer.Failed);
@@ -351,7 +350,7 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime, IDisposable
             MeasureVolume = _ => (capacityMb << 20, (checkCount++ == 0 ? capacityMb : availableMb) << 20),
         };
 
-        var exitCode = await CliApplication.RunAsync([.. command, "--temp-dir", parent.Path], context, default);
+        var exitCode = await CliApplication.RunAsync([.. command, "--temp-dir", parent.Path], context, TestRun.Token);
 
         Assert.Equal(ExitCode.Failure, exitCode);
         Assert.Contains("Pass --temp-dir", error.ToString(), StringComparison.Ordinal);
@@ -416,7 +415,7 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime, IDisposable
         KeyRestorer restorer,
         Action<string[], RespClient> beforeCommand,
         Func<string[], Reply, bool>? losesReply = null,
-        CancellationToken interrupt = default)
+        CancellationToken? interrupt = null)
     {
         var elements = Enumerable.Range(0, 2_500).Select(number => new RdbElement(Encoding.UTF8.GetBytes($"{number}")));
         var large = new RdbValue(DataType.List, [.. elements]);
@@ -437,13 +436,13 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime, IDisposable
         List<RdbKey> keys,
         Action<string[], RespClient> beforeCommand,
         Func<string[], Reply, bool>? losesReply = null,
-        CancellationToken interrupt = default)
+        CancellationToken? interrupt = null)
     {
         await using var target = new InterceptingTarget(GetLeaderEndpoint(), beforeCommand)
         {
             LosesReply = losesReply,
         };
-        using var connection = new TargetConnection(target, interrupt);
+        using var connection = new TargetConnection(target, interrupt ?? TestRun.Token);
         await Task.Run(() => restorer.Restore(connection, keys), CancellationToken.None);
     }
 

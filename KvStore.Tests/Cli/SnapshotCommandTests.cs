@@ -68,8 +68,9 @@ public sealed class SnapshotCommandTests : IDisposable
         string[] save = ["snapshot", "save", "--node", cluster.Leader.Url, SnapshotPath];
 
         (await KvStoreCli.RunAsync(save)).AssertError(1, "set REDIS_PASSWORD");
-        (await KvStoreCli.RunAsync(save, new() { ["REDIS_PASSWORD"] = "guess" })).AssertError(1, "PASSWORD is wrong");
-        (await KvStoreCli.RunAsync(save, new() { ["REDIS_PASSWORD"] = "pä:ss" })).AssertSuccess();
+        (await KvStoreCli.RunAsync(save, new() { ["REDIS_PASSWORD"] = "guess" }, TestRun.Token))
+            .AssertError(1, "PASSWORD is wrong");
+        (await KvStoreCli.RunAsync(save, new() { ["REDIS_PASSWORD"] = "pä:ss" }, TestRun.Token)).AssertSuccess();
     }
 
     [Fact]
@@ -80,9 +81,11 @@ public sealed class SnapshotCommandTests : IDisposable
 
         (await KvStoreCli.RunAsync(save)).AssertError(1, "Set CLUSTER_SECRET");
         AssertNothingWasCreated();
-        (await KvStoreCli.RunAsync(save, new() { ["CLUSTER_SECRET"] = "test cluster secret" })).AssertSuccess();
+        (await KvStoreCli.RunAsync(save, new() { ["CLUSTER_SECRET"] = "test cluster secret" }, TestRun.Token))
+            .AssertSuccess();
 
-        await File.WriteAllBytesAsync(SnapshotPath, (await File.ReadAllBytesAsync(SnapshotPath))[..^1]);
+        await File.WriteAllBytesAsync(
+            SnapshotPath, (await File.ReadAllBytesAsync(SnapshotPath, TestRun.Token))[..^1], TestRun.Token);
         (await KvStoreCli.RunAsync("snapshot", "restore", SnapshotPath, "--data", DataDirectory)).AssertExitCode(1);
         Assert.False(Directory.Exists(DataDirectory));
     }
@@ -91,7 +94,8 @@ public sealed class SnapshotCommandTests : IDisposable
     public async Task A_file_of_a_development_build_is_refused_with_a_way_out()
     {
         await File.WriteAllBytesAsync(SnapshotPath, Convert.FromHexString(
-            "21000000881B26EF5A9B906C08021A0E0A046369747910021A044F736C6F200132020101389687F7A0AB344005"));
+            "21000000881B26EF5A9B906C08021A0E0A046369747910021A044F736C6F200132020101389687F7A0AB344005"),
+            TestRun.Token);
 
         var result = await KvStoreCli.RunAsync("snapshot", "restore", SnapshotPath, "--data", DataDirectory);
 
@@ -107,8 +111,10 @@ public sealed class SnapshotCommandTests : IDisposable
         var extracted = Directory.CreateDirectory(Path.Combine(_folder.Path, "extracted")).FullName;
         var restored = Path.Combine(_folder.Path, "restored");
 
-        await TarFile.ExtractToDirectoryAsync(SnapshotPath, extracted, overwriteFiles: false);
-        (await KvStoreCli.RunAsync(["backup", "restore", "--data", restored], new() { ["BACKUP_URL"] = extracted }))
+        await TarFile.ExtractToDirectoryAsync(
+            SnapshotPath, extracted, overwriteFiles: false, cancellationToken: TestRun.Token);
+        (await KvStoreCli.RunAsync(
+            ["backup", "restore", "--data", restored], new() { ["BACKUP_URL"] = extracted }, TestRun.Token))
             .AssertSuccess();
 
         using var store = NodeStore.Open(restored, nodeId: null);
@@ -121,9 +127,9 @@ public sealed class SnapshotCommandTests : IDisposable
     public async Task A_file_with_a_flipped_bit_is_not_restored(int offset)
     {
         await SaveStoreAsync(CreateRandomBytes(1_000));
-        var bytes = await File.ReadAllBytesAsync(SnapshotPath);
+        var bytes = await File.ReadAllBytesAsync(SnapshotPath, TestRun.Token);
         bytes[offset] ^= 1;
-        await File.WriteAllBytesAsync(SnapshotPath, bytes);
+        await File.WriteAllBytesAsync(SnapshotPath, bytes, TestRun.Token);
         var restored = Path.Combine(_folder.Path, "restored");
 
         var result = await KvStoreCli.RunAsync("snapshot", "restore", SnapshotPath, "--data", restored);
@@ -136,12 +142,12 @@ public sealed class SnapshotCommandTests : IDisposable
     public async Task A_file_that_is_cut_at_any_block_is_refused()
     {
         await SaveStoreAsync(CreateRandomBytes(1_000));
-        var intact = await File.ReadAllBytesAsync(SnapshotPath);
+        var intact = await File.ReadAllBytesAsync(SnapshotPath, TestRun.Token);
 
         // The last two blocks only mark the end.
         for (var length = 0; length < intact.Length - (2 * TarBlockBytes); length += TarBlockBytes)
         {
-            await File.WriteAllBytesAsync(SnapshotPath, intact[..length]);
+            await File.WriteAllBytesAsync(SnapshotPath, intact[..length], TestRun.Token);
             Assert.Throws<BackupException>(() => BackupFile.Open(SnapshotPath));
         }
     }
@@ -150,12 +156,12 @@ public sealed class SnapshotCommandTests : IDisposable
     public async Task A_file_with_a_damaged_header_is_refused_unless_the_field_is_unused()
     {
         await SaveStoreAsync(CreateRandomBytes(1_000));
-        var intact = await File.ReadAllBytesAsync(SnapshotPath);
+        var intact = await File.ReadAllBytesAsync(SnapshotPath, TestRun.Token);
 
         for (var offset = 0; offset < TarBlockBytes; offset++)
         {
             byte[] damaged = [.. intact[..offset], 0x80, .. intact[(offset + 1)..]];
-            await File.WriteAllBytesAsync(SnapshotPath, damaged);
+            await File.WriteAllBytesAsync(SnapshotPath, damaged, TestRun.Token);
             var exception = Record.Exception(() => BackupFile.Open(SnapshotPath).Dispose());
             Assert.True(exception is null or BackupException, $"Offset {offset}: {exception}");
         }
@@ -170,7 +176,7 @@ public sealed class SnapshotCommandTests : IDisposable
             foreach (var stem in (string[])["part-000000", "manifest-1"])
             {
                 var name = $"../snapshots/0000000000000001-1-1/{stem}{suffix}";
-                await archive.WriteEntryAsync(new UstarTarEntry(TarEntryType.RegularFile, name));
+                await archive.WriteEntryAsync(new UstarTarEntry(TarEntryType.RegularFile, name), TestRun.Token);
             }
         }
 
@@ -187,7 +193,7 @@ public sealed class SnapshotCommandTests : IDisposable
         server.Urls.Add(url);
         server.MapGet("/replication", () => new { Id = "leader", Role = "leader", Members = Array.Empty<int>() });
         server.MapGet("/admin/snapshot", () => "<html>This is not a snapshot.</html>");
-        await server.StartAsync();
+        await server.StartAsync(TestRun.Token);
 
         (await KvStoreCli.RunAsync("snapshot", "save", "--node", url, SnapshotPath)).AssertExitCode(1);
 
@@ -212,12 +218,12 @@ public sealed class SnapshotCommandTests : IDisposable
     [Fact]
     public async Task Saving_does_not_overwrite_a_file()
     {
-        await File.WriteAllTextAsync(SnapshotPath, "an older backup");
+        await File.WriteAllTextAsync(SnapshotPath, "an older backup", TestRun.Token);
 
         (await KvStoreCli.RunAsync("snapshot", "save", "--data", DataDirectory, SnapshotPath))
             .AssertError(1, "already exists");
 
-        Assert.Equal("an older backup", await File.ReadAllTextAsync(SnapshotPath));
+        Assert.Equal("an older backup", await File.ReadAllTextAsync(SnapshotPath, TestRun.Token));
     }
 
     [Fact]
@@ -234,7 +240,7 @@ public sealed class SnapshotCommandTests : IDisposable
     [InlineData(false)]
     public async Task Restoring_a_corrupt_file_leaves_the_directory_as_it_was(bool directoryExists)
     {
-        await File.WriteAllBytesAsync(SnapshotPath, new byte[100]);
+        await File.WriteAllBytesAsync(SnapshotPath, new byte[100], TestRun.Token);
         if (directoryExists)
         {
             Directory.CreateDirectory(DataDirectory);
@@ -252,7 +258,7 @@ public sealed class SnapshotCommandTests : IDisposable
         string[] restore = ["snapshot", "restore", SnapshotPath, "--data", _folder.Path];
         (await KvStoreCli.RunAsync(restore)).AssertError(1, "does not exist");
 
-        await File.WriteAllBytesAsync(SnapshotPath, new byte[100]);
+        await File.WriteAllBytesAsync(SnapshotPath, new byte[100], TestRun.Token);
         (await KvStoreCli.RunAsync(restore)).AssertError(1, "is not empty");
         Assert.True(File.Exists(SnapshotPath));
     }

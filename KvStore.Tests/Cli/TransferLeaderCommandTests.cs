@@ -12,9 +12,9 @@ public sealed class TransferLeaderCommandTests : IAsyncLifetime
     // A follower, so that the tool has to discover the leader.
     private string Address => _cluster.FollowerUrls[0];
 
-    public Task InitializeAsync() => _cluster.InitializeAsync();
+    public ValueTask InitializeAsync() => _cluster.InitializeAsync();
 
-    public Task DisposeAsync() => _cluster.DisposeAsync();
+    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
     [Fact]
     public async Task Leadership_moves_to_the_named_node_which_becomes_the_preferred_leader()
@@ -62,11 +62,13 @@ public sealed class TransferLeaderCommandTests : IAsyncLifetime
         string[] command = ["transfer-leader", "leader", "--node", Address];
         using var folder = new TemporaryFolder();
         var secretFile = Path.Combine(folder.Path, "secret");
-        await File.WriteAllTextAsync(secretFile, $"{Secret}\n");
+        await File.WriteAllTextAsync(secretFile, $"{Secret}\n", TestRun.Token);
 
         (await KvStoreCli.RunAsync(command)).AssertError(1, "dotnet user-secrets list");
-        (await KvStoreCli.RunAsync(command, new() { ["CLUSTER_SECRET"] = "guess" })).AssertError(1, "secret is wrong");
-        (await KvStoreCli.RunAsync(command, new() { ["CLUSTER_SECRET_FILE"] = secretFile })).AssertSuccess();
+        (await KvStoreCli.RunAsync(command, new() { ["CLUSTER_SECRET"] = "guess" }, TestRun.Token))
+            .AssertError(1, "secret is wrong");
+        (await KvStoreCli.RunAsync(command, new() { ["CLUSTER_SECRET_FILE"] = secretFile }, TestRun.Token))
+            .AssertSuccess();
     }
 
     [Fact]

@@ -59,7 +59,7 @@ public sealed class UsageTests
     [InlineData("member sync db4", "must be a list of 1 to 9")]
     [InlineData("member sync a=http://a,b=http://b --write-quorum 2", "must be from 1 to 1")]
     [InlineData("member sync a=http://a --write-quorum x", "--write-quorum")]
-    [InlineData("member add db4", "Required argument missing")]
+    [InlineData("member add db4", "Required argument 'url' missing")]
     [InlineData("member add db4 db4:8000", "must be a URL such as")]
     [InlineData("member remove db4 --max-time 0", "positive number of seconds")]
     [InlineData("eviction set --policy allkeys-lru", "Specify --db or --shared")]
@@ -73,7 +73,7 @@ public sealed class UsageTests
     [InlineData("backup restore --data d --time 5m --index 7", "not both")]
     [InlineData("backup restore --data d --index last", "--index must be a whole number")]
     [InlineData("backup log --limit 0", "--limit must be a whole number")]
-    [InlineData("snapshot save", "Required argument missing")]
+    [InlineData("snapshot save", "Required argument 'file' missing")]
     [InlineData("snapshot save --node localhost:8000 --data data backup.snap", "not both")]
     [InlineData("snapshot restore backup.snap", "--data")]
     [InlineData("import localhost:6379", "--to")]
@@ -94,7 +94,7 @@ public sealed class UsageTests
     [InlineData("CLUSTER_SECRET_FILE", "no-such-secret")]
     public async Task An_invalid_environment_variable_is_a_usage_error(string name, string value)
     {
-        var result = await KvStoreCli.RunAsync(["transfer-leader"], new() { [name] = value });
+        var result = await KvStoreCli.RunAsync(["transfer-leader"], new() { [name] = value }, TestRun.Token);
 
         result.AssertError(2, name);
         Assert.False(File.Exists(value)); // Unlike a node, the tool must not generate a missing secret file.

@@ -15,7 +15,7 @@ public sealed class NodeClientTests
         using var nodes = new StubNodes((_, _) => throw new SocketException((int)SocketError.NotConnected));
 
         await Assert.ThrowsAsync<NodeException>(
-            () => nodes.Client.GetReplicationAsync(new Uri("http://leader"), isLoadBalancer: false, default));
+            () => nodes.Client.GetReplicationAsync(new Uri("http://leader"), isLoadBalancer: false, TestRun.Token));
     }
 
     [Fact]
@@ -24,7 +24,7 @@ public sealed class NodeClientTests
         using var nodes = new StubNodes((_, _) => new { id = "other", role = "leader" });
 
         var error = await Assert.ThrowsAsync<NodeException>(
-            () => nodes.Client.GetInfoAsync(new Uri("http://other"), isLoadBalancer: false, default));
+            () => nodes.Client.GetInfoAsync(new Uri("http://other"), isLoadBalancer: false, TestRun.Token));
 
         Assert.StartsWith("http://other is not a KvStore node", error.Message, StringComparison.Ordinal);
     }
@@ -35,7 +35,7 @@ public sealed class NodeClientTests
         using var http = new HttpMessageInvoker(new UnknownCharacterSetServer());
 
         var error = await Assert.ThrowsAsync<NodeException>(
-            () => new NodeClient(http).GetInfoAsync(new Uri("http://other"), isLoadBalancer: false, default));
+            () => new NodeClient(http).GetInfoAsync(new Uri("http://other"), isLoadBalancer: false, TestRun.Token));
 
         Assert.StartsWith("http://other is not a KvStore node", error.Message, StringComparison.Ordinal);
     }

@@ -10,9 +10,9 @@ public sealed class PublishTests
     {
         var (published, overlay) = await PublishAsync();
 
-        var committed = await File.ReadAllTextAsync(Repository.GetPath("docker-compose.yml"));
+        var committed = await File.ReadAllTextAsync(Repository.GetPath("docker-compose.yml"), TestRun.Token);
         Assert.Equal(published, committed);
-        var committedOverlay = await File.ReadAllTextAsync(Repository.GetPath("docker-compose.tls.yml"));
+        var committedOverlay = await File.ReadAllTextAsync(Repository.GetPath("docker-compose.tls.yml"), TestRun.Token);
         Assert.Equal(overlay, committedOverlay);
     }
 
@@ -46,23 +46,53 @@ public sealed class PublishTests
         }
     }
 
-    private static async Task<(string File, string TlsOverlay)> PublishAsync(params string[] arguments)
+    [Fact]
+    public async Task A_manifest_can_be_published_although_some_settings_are_empty()
     {
-        // The AppHost is built with the same configuration and target framework as the tests, such as Debug/net10.0.
-        var framework = new DirectoryInfo(AppContext.BaseDirectory);
-        var configuration = framework.Parent!;
-        var appHost = Repository.GetPath(
-            "KvStore.AppHost", "bin", configuration.Name, framework.Name, "KvStore.AppHost.dll");
         using var output = new TemporaryFolder();
 
-        var result = await ChildProcess.RunAsync(
-            Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet",
-            [appHost, "--operation", "publish", "--step", "publish", "--output-path", output.Path, .. arguments],
-            TimeSpan.FromMinutes(2));
+        (await RunAsync("publish-manifest", output.Path)).EnsureSuccess();
 
-        result.EnsureSuccess();
+        Assert.Contains("write-quorum", File.ReadAllText(Path.Combine(output.Path, "aspire-manifest.json")));
+    }
+
+    [Theory]
+    [InlineData("--Followers=9", "less than or equal to '8'")]
+    [InlineData("--Followers=five", "'five' at 'Followers'")]
+    [InlineData("--ReadReplicas=4", "can have 8 together")]
+    [InlineData("--Followers=1", "already exists")]
+    public async Task A_failure_has_the_exit_code_1_and_no_stack_trace(string argument, string message)
+    {
+        using var folder = new TemporaryFolder();
+        var file = Path.Combine(folder.Path, "not-a-folder");
+        File.WriteAllText(file, "");
+
+        var result = await RunAsync("publish", file, argument);
+
+        Assert.Equal(1, result.ExitCode);
+        Assert.Contains(message, result.Error);
+        result.AssertNoStackTrace();
+    }
+
+    private static async Task<(string File, string TlsOverlay)> PublishAsync(params string[] arguments)
+    {
+        using var output = new TemporaryFolder();
+        (await RunAsync("publish", output.Path, arguments)).EnsureSuccess();
         return (
             await File.ReadAllTextAsync(Path.Combine(output.Path, "docker-compose.yaml")),
             await File.ReadAllTextAsync(Path.Combine(output.Path, "docker-compose.tls.yaml")));
+    }
+
+    private static Task<ProcessResult> RunAsync(string step, string outputPath, params string[] arguments)
+    {
+        // The AppHost is built with the same configuration and target framework as the tests, such as Debug/net11.0.
+        var framework = new DirectoryInfo(AppContext.BaseDirectory);
+        var project = Repository.GetPath("KvStore.AppHost");
+        var appHost = Path.Combine(project, "bin", framework.Parent!.Name, framework.Name, "KvStore.AppHost.dll");
+        return ChildProcess.RunAsync(
+            Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet",
+            [appHost, "--operation", "publish", "--step", step, "--output-path", outputPath, .. arguments],
+            TimeSpan.FromMinutes(2),
+            folder: project);
     }
 }

@@ -1,5 +1,4 @@
 using Microsoft.Extensions.Logging;
-using Xunit.Abstractions;
 
 namespace KvStore.Tests.Harness;
 
@@ -30,6 +29,13 @@ internal sealed class ClusterLog : ILoggerProvider
         {
             return [.. _lines.Select(line => line.Text).Where(line => line.Contains(text, StringComparison.Ordinal))];
         }
+    }
+
+    /// <summary>Waits for a line that contains a text, and returns the first.</summary>
+    public async Task<string> WaitForAsync(string text)
+    {
+        await Eventually.IsTrueAsync($"the log to say '{text}'", () => Task.FromResult(Find(text).Count > 0));
+        return Find(text)[0];
     }
 
     /// <summary>Writes all lines to a test's output, and forgets them.</summary>

@@ -11,6 +11,8 @@ public sealed class ApplicationPublishTests : IDisposable
 {
     private const string LinuxPrograms = "the programs for Linux containers";
 
+    private static readonly string ShopProject = Repository.GetPath("samples/Shop/Shop.csproj");
+
     private readonly TemporaryFolder _output = new();
 
     private string ComposePath => Path.Combine(_output.Path, "docker-compose.yaml");
@@ -94,7 +96,7 @@ public sealed class ApplicationPublishTests : IDisposable
         var services = await PublishServicesAsync(builder =>
         {
             builder.AddKvStore("db");
-            var api = builder.AddProject("api", Repository.GetPath("samples/Shop/Shop.csproj")).PublishAsDockerFile();
+            var api = builder.AddDotnetProject("api", ShopProject).PublishAsDockerFile();
             builder.AddContainer("app", "app").WithReference(api);
         });
 
@@ -102,6 +104,57 @@ public sealed class ApplicationPublishTests : IDisposable
         Assert.Equal("http://api:8080", $"{variables["services__api__http__0"]}");
         Assert.DoesNotContain("https", $"{variables}");
         Assert.EndsWith("Shop/Dockerfile", $"{services["api"]!["build"]!["dockerfile"]}");
+    }
+
+    [LinuxTheory(LinuxPrograms)]
+    [Trait(Speed.Trait, Speed.Medium)]
+    [InlineData("Worker.csproj")]
+    [InlineData("Worker.cs")]
+    public async Task A_project_or_a_file_based_app_gets_an_image_that_starts_it(string entry)
+    {
+        using var source = new TemporaryFolder();
+        var path = Path.Combine(source.Path, entry);
+        File.WriteAllText(Path.Combine(source.Path, "Worker.cs"), "System.Console.WriteLine(args[0]);");
+        if (entry != "Worker.cs")
+        {
+            var framework = new DirectoryInfo(AppContext.BaseDirectory).Name;
+            File.WriteAllText(path, $"""
+                <Project Sdk="Microsoft.NET.Sdk">
+                  <PropertyGroup>
+                    <OutputType>Exe</OutputType>
+                    <TargetFramework>{framework}</TargetFramework>
+                  </PropertyGroup>
+                </Project>
+                """);
+        }
+
+        var services = await PublishServicesAsync(builder =>
+            builder.AddDotnetProject("worker", path).WithArgs("hello").WithReference(builder.AddKvStore("db")));
+
+        var context = Path.Combine(_output.Path, $"{services["worker"]!["build"]}");
+        var dockerfile = File.ReadAllText(Path.Combine(context, "Dockerfile"));
+        Assert.Contains($"aspnet:{Environment.Version.ToString(2)}", dockerfile);
+        Assert.Contains("""ENTRYPOINT ["dotnet", "Worker.dll"]""", dockerfile);
+        var command = services["worker"]!["command"]!.AsArray().Select(argument => $"{argument}");
+        var run = await ChildProcess.RunAsync(
+            "dotnet", [Path.Combine(context, "app", "Worker.dll"), .. command], Eventually.Deadline);
+        Assert.Equal("hello\n", run.EnsureSuccess().Output);
+    }
+
+    [LinuxFact(LinuxPrograms)]
+    public async Task An_optional_parameter_can_be_left_out_of_the_env_file()
+    {
+        var services = await PublishServicesAsync(builder =>
+        {
+            var password = builder.AddParameter("password", secret: true).AsOptional();
+            var db = builder.AddKvStore("db", password).WithBackup(builder.AddParameter("backup-url").AsOptional());
+            builder.AddContainer("app", "app").WithReference(db);
+        });
+
+        Assert.Equal("${BACKUP_URL:-}", $"{services["db-leader"]!["environment"]!["BACKUP_URL"]}");
+        Assert.Equal("${PASSWORD:-}", $"{services["db-leader"]!["environment"]!["REDIS_PASSWORD"]}");
+        Assert.StartsWith("redis://:${PASSWORD_URI_ENCODED?", $"{services["app"]!["environment"]!["DB_URI"]}");
+        Assert.Contains("PASSWORD_URI_ENCODED=''", File.ReadAllLines(EnvPath));
     }
 
     [LinuxFact(LinuxPrograms)]
@@ -133,11 +186,12 @@ public sealed class ApplicationPublishTests : IDisposable
     [Fact]
     public async Task Everything_that_cannot_be_expressed_is_reported_and_nothing_is_written()
     {
-        var (exitCode, log) = await PublishAsync(builder =>
+        var (error, log) = await PublishAsync(builder =>
         {
             builder.AddKvStore("db");
             builder.AddExecutable("tool", "tool", ".");
             builder.AddContainer("reset", "app").WithExplicitStart();
+            builder.AddDotnetProject("flavored", ShopProject).WithBuildEnvironment("FLAVOR", "mint");
             builder.AddContainer("gpu", "app").WithContainerRuntimeArgs("--gpus=all");
             builder.AddContainer("first", "app").WithHttpEndpoint(targetPort: 80).WithExternalHttpEndpoints();
             builder.AddContainer("second", "app").WithHttpEndpoint(targetPort: 80).WithExternalHttpEndpoints();
@@ -145,11 +199,12 @@ public sealed class ApplicationPublishTests : IDisposable
             builder.AddContainer("client", "app").WithReference(local.GetEndpoint("http"));
         });
 
-        Assert.Equal(1, exitCode);
+        Assert.IsType<DistributedApplicationException>(error);
         Assert.All(
             ["'tool' has no image", "'gpu' has arguments", "'second' has the host port", "'client' refers to 'local'"],
-            error => Assert.Contains(error, log));
+            text => Assert.Contains(text, log));
         Assert.Contains("'reset' is started by hand", log);
+        Assert.Contains("'flavored' has a build environment", log);
         Assert.Empty(Directory.GetFileSystemEntries(_output.Path));
     }
 
@@ -161,9 +216,9 @@ public sealed class ApplicationPublishTests : IDisposable
         var path = Path.Combine(_output.Path, name);
         File.WriteAllText(path, "services: {}");
 
-        var (exitCode, _) = await PublishAsync(builder => builder.AddKvStore("db"));
+        var (error, _) = await PublishAsync(builder => builder.AddKvStore("db"));
 
-        Assert.Equal(1, exitCode);
+        Assert.IsType<DistributedApplicationException>(error);
         Assert.Equal("services: {}", File.ReadAllText(path));
         Assert.False(File.Exists(EnvPath));
     }
@@ -215,12 +270,12 @@ public sealed class ApplicationPublishTests : IDisposable
 
     private async Task<JsonObject> PublishServicesAsync(Action<IDistributedApplicationBuilder> configure)
     {
-        var (exitCode, log) = await PublishAsync(configure);
-        Assert.True(exitCode == 0 && File.Exists(ComposePath), log);
+        var (error, log) = await PublishAsync(configure);
+        Assert.True(error is null && File.Exists(ComposePath), log);
         return YamlDocuments.Parse(File.ReadAllText(ComposePath)).Single()["services"]!.AsObject();
     }
 
-    private async Task<(int ExitCode, string Log)> PublishAsync(
+    private async Task<(Exception? Error, string Log)> PublishAsync(
         Action<IDistributedApplicationBuilder> configure, string step = "publish", string folder = "")
     {
         // This loads the assembly whose metadata locates the nodes' binaries.
@@ -231,11 +286,8 @@ public sealed class ApplicationPublishTests : IDisposable
         builder.Services.AddLogging(logging => logging.ClearProviders().AddProvider(log));
         configure(builder);
 
-        await builder.Build().RunAsync().WaitAsync(Eventually.Deadline);
-
-        var exitCode = Environment.ExitCode;
-        Environment.ExitCode = 0;
-        return (exitCode, string.Join('\n', log.Find("")));
+        var error = await Record.ExceptionAsync(() => builder.Build().RunAsync().WaitAsync(Eventually.Deadline));
+        return (error, string.Join('\n', log.Find("")));
     }
 
     private sealed class CloudResource(string name) : Resource(name), IComputeEnvironmentResource;

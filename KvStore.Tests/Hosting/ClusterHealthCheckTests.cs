@@ -18,7 +18,8 @@ public sealed class ClusterHealthCheckTests
         await using var proxy = await cluster.StartProxyAsync();
         using var redis = await RedisClient.ConnectAsync(proxy.RedisPort);
         await QuotaFiller.ExceedAsync(redis, QuotaMb);
-        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        await using var builder =
+            await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(TestRun.Token);
         builder.Configuration["Parameters:shop-cluster-secret"] = cluster.Secret;
         var resource = builder.AddKvStore("shop").WithFollowers(0).Resource;
         Allocate(resource.Nodes[0].HttpEndpoint.EndpointAnnotation, cluster.Leader.Address);
@@ -26,7 +27,7 @@ public sealed class ClusterHealthCheckTests
 
         // Disposing of an application that was never started waits for the whole timeout.
         builder.Services.Configure<HostOptions>(host => host.ShutdownTimeout = TimeSpan.FromSeconds(1));
-        await using var app = await builder.BuildAsync();
+        await using var app = await builder.BuildAsync(TestRun.Token);
         var checks = app.Services.GetRequiredService<HealthCheckService>();
 
         await Eventually.WaitForAsync(

@@ -100,7 +100,7 @@ public sealed class DataLocationTests : IDisposable
         builder.AddKvStore("shop").WithDataVolume();
         await using var app = builder.Build();
 
-        var error = await Assert.ThrowsAsync<DistributedApplicationException>(() => app.StartAsync());
+        var error = await Assert.ThrowsAsync<DistributedApplicationException>(() => app.StartAsync(TestRun.Token));
 
         Assert.Contains("deploy/helm/kvstore", error.Message, StringComparison.Ordinal);
     }
@@ -113,9 +113,9 @@ public sealed class DataLocationTests : IDisposable
         var cluster = builder.AddKvStore("shop");
         builder.AddContainer("app", "app").WithReference(cluster).WithReference(cluster.AddDatabase("cache"));
 
-        await builder.Build().RunAsync();
+        await builder.Build().RunAsync(TestRun.Token);
 
-        var variables = JsonNode.Parse(await File.ReadAllTextAsync(path))!["resources"]!["app"]!["env"]!;
+        var variables = JsonNode.Parse(await File.ReadAllTextAsync(path, TestRun.Token))!["resources"]!["app"]!["env"]!;
         Assert.All(
             ["SHOP_URI", "SHOP_HTTPURI", "CACHE_URI"],
             name => Assert.Contains(":{shop-password-uri-encoded.value}@", $"{variables[name]}"));

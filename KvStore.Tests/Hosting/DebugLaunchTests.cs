@@ -14,7 +14,7 @@ public sealed class DebugLaunchTests
         string profile, int expected)
     {
         await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(
-            [$"--DOTNET_LAUNCH_PROFILE={profile}", "--Shards=2", "--Followers=1"]);
+            [$"--DOTNET_LAUNCH_PROFILE={profile}", "--Shards=2", "--Followers=1"], TestRun.Token);
 
         // Without a list of its capabilities, an IDE can launch only ordinary projects.
         var ide = new ConfigurationBuilder().AddCommandLine(["DEBUG_SESSION_PORT=localhost:1"]).Build();

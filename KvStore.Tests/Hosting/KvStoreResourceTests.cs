@@ -9,7 +9,8 @@ public sealed class KvStoreResourceTests
     [Fact]
     public async Task The_last_WithFollowers_call_wins_and_the_connection_properties_name_the_primary_endpoint()
     {
-        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        await using var builder =
+            await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(TestRun.Token);
 
         var cluster = builder.AddKvStore("shop").WithFollowers(1).WithFollowers(3).WithFollowers(2).Resource;
 
@@ -40,7 +41,8 @@ public sealed class KvStoreResourceTests
     [Fact]
     public async Task WithPassword_replaces_the_generated_password_and_null_removes_it()
     {
-        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        await using var builder =
+            await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(TestRun.Token);
         var password = builder.AddParameter("chosen", "value", secret: true);
 
         var cluster = builder.AddKvStore("shop").WithPassword(password);
@@ -63,7 +65,8 @@ public sealed class KvStoreResourceTests
     [Fact]
     public async Task A_database_has_a_number_a_connection_string_and_settings_that_a_node_accepts()
     {
-        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        await using var builder =
+            await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(TestRun.Token);
         var cluster = builder.AddKvStore("shop");
         cluster.AddDatabase("jobs", number: 1);
 
@@ -87,7 +90,8 @@ public sealed class KvStoreResourceTests
     [Fact]
     public async Task Shards_share_the_settings_that_come_before_and_after_them()
     {
-        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        await using var builder =
+            await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(TestRun.Token);
 
         var cluster = builder.AddKvStore("shop").WithLag(1, 2).WithShards(3).WithFollowers(2).WithWriteQuorum(2);
 
@@ -107,7 +111,8 @@ public sealed class KvStoreResourceTests
     [Fact]
     public async Task The_dashboard_lists_the_primary_endpoint_and_keeps_the_reader_endpoint_in_the_details()
     {
-        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        await using var builder =
+            await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(TestRun.Token);
         var cluster = builder.AddKvStore("shop").Resource;
         var primary = cluster.PrimaryEndpoint.Resource;
         List<ResourceUrlAnnotation> urls =
@@ -129,7 +134,8 @@ public sealed class KvStoreResourceTests
     [Fact]
     public async Task Both_ports_of_the_connection_string_can_be_fixed()
     {
-        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        await using var builder =
+            await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(TestRun.Token);
         builder.Configuration["KvStore:Isolated"] = "false";
 
         var cluster = builder.AddKvStore("shop").WithHostPort(6379).WithReaderHostPort(6378);
@@ -143,7 +149,7 @@ public sealed class KvStoreResourceTests
     public async Task A_test_does_not_get_the_data_volume_even_if_it_keeps_the_ports()
     {
         await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(
-            ["DcpPublisher:RandomizePorts=false"]);
+            ["DcpPublisher:RandomizePorts=false"], TestRun.Token);
 
         var cluster = builder.AddKvStore("shop").WithDataVolume("development").Resource;
 
@@ -153,7 +159,8 @@ public sealed class KvStoreResourceTests
     [Fact]
     public async Task Read_replicas_join_the_voters_and_the_proxy_knows_them()
     {
-        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        await using var builder =
+            await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(TestRun.Token);
         var cluster = builder.AddKvStore("shop").WithReadReplicas(3).WithFollowers(0).WithReadReplicas(1).Resource;
 
         Assert.Equal(["shop-leader", "shop-replica1"], cluster.Nodes.Select(node => node.Name));
@@ -168,7 +175,8 @@ public sealed class KvStoreResourceTests
     [Fact]
     public async Task The_addresses_that_the_log_stores_contain_no_port()
     {
-        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        await using var builder =
+            await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(TestRun.Token);
         var cluster = builder.AddKvStore("shop").WithFollowers(1).Resource;
 
         foreach (var program in new IResource[] { cluster.Nodes[0], cluster.Primary, cluster.Page })
@@ -186,11 +194,12 @@ public sealed class KvStoreResourceTests
     [InlineData(0, "WithWriteQuorum(0) is only for a single node, but 'shop' has followers. Use at least 1.")]
     public async Task A_write_quorum_that_does_not_suit_the_follower_count_fails_at_startup(int quorum, string message)
     {
-        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        await using var builder =
+            await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(TestRun.Token);
         builder.AddKvStore("shop").WithWriteQuorum(quorum).WithFollowers(3);
-        await using var app = await builder.BuildAsync();
+        await using var app = await builder.BuildAsync(TestRun.Token);
 
-        var error = await Assert.ThrowsAsync<AggregateException>(() => app.StartAsync());
+        var error = await Assert.ThrowsAsync<AggregateException>(() => app.StartAsync(TestRun.Token));
 
         Assert.Equal(message, Assert.Single(error.InnerExceptions).Message);
     }
@@ -198,7 +207,8 @@ public sealed class KvStoreResourceTests
     [Fact]
     public async Task A_write_quorum_of_0_is_left_to_the_default_because_surplus_nodes_would_refuse_it()
     {
-        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        await using var builder =
+            await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(TestRun.Token);
 
         var cluster = builder.AddKvStore("shop").WithFollowers(0).WithWriteQuorum(0).Resource;
 
@@ -212,7 +222,8 @@ public sealed class KvStoreResourceTests
     [InlineData("backups", true)]
     public async Task WithBackup_resolves_a_directory_against_the_AppHost(string url, bool isDirectory)
     {
-        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        await using var builder =
+            await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(TestRun.Token);
         var expected = isDirectory ? Path.Combine(builder.AppHostDirectory, url) : url;
         IResourceBuilder<KvStoreResource>[] clusters =
         [
@@ -231,7 +242,8 @@ public sealed class KvStoreResourceTests
     [Fact]
     public async Task In_the_dashboard_graph_each_process_is_linked_only_to_the_cluster()
     {
-        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        await using var builder =
+            await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(TestRun.Token);
 
         foreach (var executable in builder.Resources.OfType<ExecutableResource>())
         {

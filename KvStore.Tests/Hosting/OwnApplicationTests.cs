@@ -19,7 +19,7 @@ public sealed class OwnApplicationTests(OwnApplicationTests.Application shop)
     [Fact]
     public async Task A_test_touches_neither_the_data_nor_the_backups_nor_the_port_of_the_developer()
     {
-        var backup = await shop.App.ResourceCommands.ExecuteCommandAsync("kvstore", "backup");
+        var backup = await shop.App.ResourceCommands.ExecuteCommandAsync("kvstore", "backup", TestRun.Token);
 
         Assert.True(backup.Success, backup.Message);
         Assert.Empty(Directory.GetFileSystemEntries(shop.Folder.Path));
@@ -36,7 +36,7 @@ public sealed class OwnApplicationTests(OwnApplicationTests.Application shop)
         builder.AddRedisClient(name);
         using var host = builder.Build();
 
-        var report = await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
+        var report = await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync(TestRun.Token);
 
         Assert.Null(Assert.Single(report.Entries).Value.Exception);
         Assert.Equal(HealthStatus.Healthy, report.Status);
@@ -96,7 +96,7 @@ public sealed class OwnApplicationTests(OwnApplicationTests.Application shop)
     [Fact]
     public async Task The_ready_message_says_where_the_password_is_and_how_to_connect_and_get_the_status()
     {
-        var message = await shop.ReadyMessage.Task.WaitAsync(Eventually.Deadline);
+        var message = await shop.Log.WaitForAsync("KvStore is ready");
 
         Assert.DoesNotContain(Password, message, StringComparison.Ordinal);
         Assert.Contains("redis-password", GetLine("Password"), StringComparison.Ordinal);
@@ -112,21 +112,20 @@ public sealed class OwnApplicationTests(OwnApplicationTests.Application shop)
     [CollectionDefinition(nameof(OwnApplicationTests), DisableParallelization = true)]
     public sealed class RunAlone;
 
-    public sealed class Application : IAsyncLifetime, ILoggerProvider, ILogger
+    public sealed class Application : IAsyncLifetime
     {
         public DistributedApplication App { get; private set; } = null!;
 
         public int HostPort { get; } = FreePort.Next();
-
-        public TaskCompletionSource<string> ReadyMessage { get; } =
-            new(TaskCreationOptions.RunContinuationsAsynchronously);
 
         /// <summary>The environment of a program that references the cluster and a database.</summary>
         public Dictionary<string, string> Variables { get; private set; } = [];
 
         internal TemporaryFolder Folder { get; } = new();
 
-        public async Task InitializeAsync()
+        internal ClusterLog Log { get; } = new();
+
+        public async ValueTask InitializeAsync()
         {
             var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(
             [
@@ -137,7 +136,7 @@ public sealed class OwnApplicationTests(OwnApplicationTests.Application shop)
                 $"--Parameters:cluster-secret={AppHostCluster.ClusterSecret}",
                 $"--Parameters:redis-password={Password}",
             ]);
-            builder.Services.AddLogging(logging => logging.ClearProviders().AddProvider(this));
+            builder.Services.AddLogging(logging => logging.ClearProviders().AddProvider(Log));
             var kvstore = builder.CreateResourceBuilder<KvStoreResource>("kvstore").WithHostPort(HostPort);
             builder.CreateResourceBuilder(kvstore.Resource.Shards[1].Nodes[0]).WithEnvironment("DATA_DIR", Folder.Path);
             var orleans = builder.AddOrleans("orleans")
@@ -155,23 +154,10 @@ public sealed class OwnApplicationTests(OwnApplicationTests.Application shop)
             Variables = configuration.EnvironmentVariables.ToDictionary();
         }
 
-        public Task DisposeAsync() => App?.DisposeAsync().AsTask() ?? Task.CompletedTask;
-
-        public void Dispose() => Folder.Dispose();
-
-        ILogger ILoggerProvider.CreateLogger(string categoryName) => this;
-
-        IDisposable? ILogger.BeginScope<TState>(TState state) => null;
-
-        bool ILogger.IsEnabled(LogLevel logLevel) => true;
-
-        void ILogger.Log<TState>(
-            LogLevel level, EventId id, TState state, Exception? exception, Func<TState, Exception?, string> format)
+        public async ValueTask DisposeAsync()
         {
-            if (format(state, exception) is var text && text.Contains("KvStore is ready.", StringComparison.Ordinal))
-            {
-                ReadyMessage.TrySetResult(text);
-            }
+            await (App?.DisposeAsync() ?? ValueTask.CompletedTask);
+            Folder.Dispose();
         }
     }
 }

@@ -1,5 +1,3 @@
-using Xunit.Abstractions;
-
 namespace KvStore.Tests.Integration;
 
 /// <summary>Tests the commands that the Aspire dashboard offers on the cluster and its nodes.</summary>

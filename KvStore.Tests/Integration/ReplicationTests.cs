@@ -1,5 +1,4 @@
 using System.Net;
-using Xunit.Abstractions;
 
 namespace KvStore.Tests.Integration;
 
@@ -11,7 +10,7 @@ public sealed class ReplicationTests(AppHostFixture fixture, ITestOutputHelper o
     public async Task A_value_and_its_deletion_reach_every_node()
     {
         const string Key = "a/b %2F 🗝";
-        var written = await Cluster.Leader.WriteAsync(Key, "value");
+        var written = await Cluster.Leader.WriteAsync(Key, "value", cancellationToken: TestRun.Token);
         await WaitOnEveryNodeAsync(Key, read => read.Status == HttpStatusCode.OK
             && read.Json.GetString("key") == Key
             && read.Json.GetString("value") == "value"

@@ -1,5 +1,3 @@
-using Xunit.Abstractions;
-
 namespace KvStore.Tests.Integration;
 
 /// <summary>Checks that trace context follows a write through replication.</summary>

@@ -17,7 +17,7 @@ public sealed class AttachQueueTests
 
         (await turns[0]).Dispose();
 
-        using var turn = await turns[^1].WaitAsync(Deadline);
+        using var turn = await turns[^1].WaitAsync(Deadline, TestRun.Token);
     }
 
     [Fact]
@@ -31,7 +31,7 @@ public sealed class AttachQueueTests
 
         await urgent.CancelAsync();
 
-        using var turn = await last.WaitAsync(Deadline);
+        using var turn = await last.WaitAsync(Deadline, TestRun.Token);
         Assert.False(idle[^1].IsCompleted);
     }
 }

@@ -23,13 +23,13 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
     private int _requestCount;
     private volatile bool _isSupported = true;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await StartNodeAsync();
         _proxy = await StartProxyAsync(leaderTimeoutMs: 60_000);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _proxy.DisposeAsync();
         await _node.DisposeAsync();
@@ -107,13 +107,13 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
     public async Task A_node_that_leads_again_is_not_sent_requests_over_the_connections_of_its_earlier_term()
     {
         _handleFirst = context => context.Response.WriteAsync(context.Connection.Id);
-        var firstConnection = await _proxy.Client.GetStringAsync("/keys/city");
+        var firstConnection = await _proxy.Client.GetStringAsync("/keys/city", TestRun.Token);
 
         _status = """{"id":"leader","role":"leader","term":2,"members":[]}""";
         await Eventually.IsTrueAsync("the new term", () => Task.FromResult(_proxy.Tracker.Current?.Term == 2));
         _requestCount = 0;
 
-        Assert.NotEqual(firstConnection, await _proxy.Client.GetStringAsync("/keys/city"));
+        Assert.NotEqual(firstConnection, await _proxy.Client.GetStringAsync("/keys/city", TestRun.Token));
     }
 
     [Fact]
@@ -126,14 +126,15 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
             await release.Task;
             await context.Response.WriteAsync("second");
         };
-        using var download = await _proxy.Client.GetAsync("/state", HttpCompletionOption.ResponseHeadersRead);
+        using var download =
+            await _proxy.Client.GetAsync("/state", HttpCompletionOption.ResponseHeadersRead, TestRun.Token);
 
         _status = """{"id":"leader","role":"leader","term":2,"members":[]}""";
         await Eventually.IsTrueAsync("the new term", () => Task.FromResult(_proxy.Tracker.Current?.Term == 2));
-        await _proxy.Client.GetStringAsync("/keys/city");
+        await _proxy.Client.GetStringAsync("/keys/city", TestRun.Token);
         release.SetResult();
 
-        Assert.Equal("first, second", await download.Content.ReadAsStringAsync());
+        Assert.Equal("first, second", await download.Content.ReadAsStringAsync(TestRun.Token));
     }
 
     [Theory]
@@ -184,7 +185,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
     [Fact]
     public async Task A_write_that_could_not_be_sent_waits_for_the_leader()
     {
-        var leader = await _proxy.Tracker.WaitForLeaderAsync(TimeSpan.FromSeconds(60), default);
+        var leader = await _proxy.Tracker.WaitForLeaderAsync(TimeSpan.FromSeconds(60), TestRun.Token);
         Assert.NotNull(leader);
         await _node.DisposeAsync();
 
@@ -215,7 +216,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
             context.Abort();
         };
 
-        using var body = new StreamReader(await _proxy.Client.GetStreamAsync("/state"));
+        using var body = new StreamReader(await _proxy.Client.GetStreamAsync("/state", TestRun.Token));
         hasStarted.SetResult();
 
         await Assert.ThrowsAnyAsync<IOException>(body.ReadToEndAsync);
@@ -233,7 +234,8 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
         };
         using var request = new HttpRequestMessage(HttpMethod.Delete, "/config/quorum/override");
 
-        using var response = await _proxy.Client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
+        using var response =
+            await _proxy.Client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, TestRun.Token);
         hasStarted.SetResult();
 
         await _proxy.WaitForMetricAsync("unknown_outcomes.*http.*partial_reply", 1);

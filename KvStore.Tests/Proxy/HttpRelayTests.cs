@@ -51,14 +51,14 @@ public sealed class HttpRelayTests
         await using var cluster = await TestCluster.StartAsync(
             new() { Size = 3, Secret = Secret, Settings = { ["WRITE_QUORUM"] = "1" } });
         await using var proxy = await cluster.StartProxyAsync();
-        using var events = new StreamReader(await proxy.Client.GetStreamAsync("/watch"));
+        using var events = new StreamReader(await proxy.Client.GetStreamAsync("/watch", TestRun.Token));
         (await proxy.Client.PutKeyAsync("city", "Soroca")).AssertOk();
         await Eventually.IsTrueAsync("the event", async () => await events.ReadLineAsync() == "event: put");
 
         await WriteDuringAsync(
             "transfer",
             async () => (await proxy.Client.PostAdminAsync("/admin/handover/follower1", Secret)).AssertOk());
-        await events.ReadToEndAsync().WaitAsync(TimeSpan.FromSeconds(60));
+        await events.ReadToEndAsync(TestRun.Token).WaitAsync(TimeSpan.FromSeconds(60), TestRun.Token);
         await WriteDuringAsync("shutdown", () => cluster.StopNodeAsync("follower1"));
 
         Assert.Equal("Soroca", (await proxy.Client.GetJsonAsync("/keys/city?latest=true")).GetString("value"));

@@ -122,23 +122,24 @@ public sealed class LargeReplyRecoveryTests
         var value = new Random(1).GetHexString(24 << 20); // More than the buffers between the leader and the client.
         await (await test.ConnectToNodeAsync("leader")).ExecuteAsync($"SET k {value}");
         using var client = new TcpClient { ReceiveBufferSize = 64 << 10 };
-        await client.ConnectAsync(IPAddress.Loopback, test.Proxy.RedisPort);
+        await client.ConnectAsync(IPAddress.Loopback, test.Proxy.RedisPort, TestRun.Token);
         var expected = Encoding.ASCII.GetBytes($"${value.Length}\r\n{value}\r\n");
         var received = new byte[expected.Length];
 
         // With tracking, the next leader also has an invalidation to send.
         await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes(
-            $"CLIENT REPLY OFF\r\nHELLO 3\r\nCLIENT TRACKING ON\r\nCLIENT REPLY ON\r\n{setup}\r\n"));
-        await client.GetStream().ReadExactlyAsync(new byte["+OK\r\n".Length + reply.Length]);
-        await client.GetStream().WriteAsync("GETDEL k\r\nEXISTS k\r\n"u8.ToArray());
-        await client.GetStream().ReadExactlyAsync(received.AsMemory(0, 1));
+            $"CLIENT REPLY OFF\r\nHELLO 3\r\nCLIENT TRACKING ON\r\nCLIENT REPLY ON\r\n{setup}\r\n"), TestRun.Token);
+        await client.GetStream().ReadExactlyAsync(new byte["+OK\r\n".Length + reply.Length], TestRun.Token);
+        await client.GetStream().WriteAsync("GETDEL k\r\nEXISTS k\r\n"u8.ToArray(), TestRun.Token);
+        await client.GetStream().ReadExactlyAsync(received.AsMemory(0, 1), TestRun.Token);
 
         await test.CrashLeaderAsync();
 
-        await client.GetStream().ReadExactlyAsync(received.AsMemory(1));
+        await client.GetStream().ReadExactlyAsync(received.AsMemory(1), TestRun.Token);
         Assert.True(received.AsSpan().SequenceEqual(expected));
         using var rest = new StreamReader(client.GetStream());
-        while (await rest.ReadLineAsync().WaitAsync(Eventually.Deadline) is var line && line != ":0")
+        while (await rest.ReadLineAsync(TestRun.Token).AsTask().WaitAsync(Eventually.Deadline, TestRun.Token)
+            is var line && line != ":0")
         {
             Assert.NotNull(line); // A part of an invalidation.
         }
@@ -153,18 +154,20 @@ public sealed class LargeReplyRecoveryTests
     {
         await using var test = await RelayScenario.StartAsync();
         using var client = new TcpClient { ReceiveBufferSize = 64 << 10 };
-        await client.ConnectAsync(IPAddress.Loopback, test.Proxy.RedisPort);
+        await client.ConnectAsync(IPAddress.Loopback, test.Proxy.RedisPort, TestRun.Token);
         var stream = client.GetStream();
-        await stream.WriteAsync("CLIENT REPLY OFF\r\nHELLO 3\r\nCLIENT REPLY ON\r\nSUBSCRIBE news\r\n"u8.ToArray());
-        await stream.ReadExactlyAsync(new byte["+OK\r\n>3\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n".Length]);
+        await stream.WriteAsync(
+            "CLIENT REPLY OFF\r\nHELLO 3\r\nCLIENT REPLY ON\r\nSUBSCRIBE news\r\n"u8.ToArray(), TestRun.Token);
+        await stream.ReadExactlyAsync(
+            new byte["+OK\r\n>3\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n".Length], TestRun.Token);
         await (await test.ConnectToNodeAsync("leader")).ExecuteAsync($"PUBLISH news {new string('x', 24 << 20)}");
-        await stream.ReadExactlyAsync(new byte[100]);
-        await stream.WriteAsync(Encoding.ASCII.GetBytes(sent));
+        await stream.ReadExactlyAsync(new byte[100], TestRun.Token);
+        await stream.WriteAsync(Encoding.ASCII.GetBytes(sent), TestRun.Token);
 
         await test.CrashLeaderAsync();
 
         using var rest = new MemoryStream();
-        await stream.CopyToAsync(rest).WaitAsync(Eventually.Deadline);
+        await stream.CopyToAsync(rest, TestRun.Token).WaitAsync(Eventually.Deadline, TestRun.Token);
         Assert.False(rest.ToArray().AsSpan().ContainsAnyExcept((byte)'x'));
         await test.Proxy.WaitForMetricAsync("unknown_outcomes.*redis.*partial_reply", 1);
     }

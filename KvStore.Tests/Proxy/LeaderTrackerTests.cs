@@ -22,16 +22,16 @@ public sealed class LeaderTrackerTests
         await using var proxy = await cluster.StartProxyAsync();
         await using var joined = await TestProxy.StartAsync([new("JOIN", cluster.Leader.Url)]);
         (await joined.Client.PutKeyAsync("city", "Soroca")).AssertOk();
-        var first = await proxy.Tracker.WaitForLeaderAsync(Timeout, default);
+        var first = await proxy.Tracker.WaitForLeaderAsync(Timeout, TestRun.Token);
         Assert.Equal(cluster.Leader.Address, first!.Claim.Address);
         Assert.Equal(cluster.GetRedisPort("leader"), first.Claim.RedisEndPoint!.Port);
 
         proxy.Tracker.ReportFailure(first);
-        Assert.Same(first, await proxy.Tracker.WaitForLeaderAsync(Timeout, default));
+        Assert.Same(first, await proxy.Tracker.WaitForLeaderAsync(Timeout, TestRun.Token));
 
         await cluster.StopNodeAsync("leader");
         await Assert.ThrowsAsync<TaskCanceledException>(() => Task.Delay(Timeout, first.Retired));
-        var second = await proxy.Tracker.WaitForLeaderAsync(Timeout, default);
+        var second = await proxy.Tracker.WaitForLeaderAsync(Timeout, TestRun.Token);
         Assert.True(second!.Term > first.Term);
         await Eventually.IsTrueAsync(
             "a write", async () => (await joined.Client.PutKeyAsync("city", "Orhei")).Status == HttpStatusCode.OK);
@@ -57,7 +57,7 @@ public sealed class LeaderTrackerTests
     public async Task A_leader_that_was_silent_when_its_successor_appeared_has_vanished()
     {
         await using var test = await RelayScenario.StartAsync();
-        var first = await test.Proxy.Tracker.WaitForLeaderAsync(Timeout, default);
+        var first = await test.Proxy.Tracker.WaitForLeaderAsync(Timeout, TestRun.Token);
 
         test.SilenceLeader();
         await Eventually.IsTrueAsync("a poll to time out", () => Task.FromResult(test.Proxy.Tracker.Current is null));
@@ -72,7 +72,7 @@ public sealed class LeaderTrackerTests
         await using var cluster = await TestCluster.StartAsync(
             new() { Size = 3, Settings = { ["WRITE_QUORUM"] = "1" } });
         await using var proxy = await cluster.StartProxyAsync();
-        var first = await proxy.Tracker.WaitForLeaderAsync(Timeout, default);
+        var first = await proxy.Tracker.WaitForLeaderAsync(Timeout, TestRun.Token);
 
         (await cluster.PostAdminAsync("/admin/cut/600")).AssertOk();
 
@@ -87,14 +87,14 @@ public sealed class LeaderTrackerTests
             new() { Size = 3, Settings = { ["WRITE_QUORUM"] = "1" } });
         var successor = cluster["follower1"];
         var client = new NodeClient(successor.Client) { StatusTimeout = Timeout };
-        var info = await client.GetInfoAsync(successor.Address, isLoadBalancer: false, default);
+        var info = await client.GetInfoAsync(successor.Address, isLoadBalancer: false, TestRun.Token);
         var firstVersion = info.Version;
 
         // Without being held, the polls would be used up long before a transfer is due.
         var transfer = cluster.TransferLeadershipAsync(successor);
         for (var polls = 0; polls < Timeout / NodeInfo.MaxHoldTime && info.Role != "leader"; polls++)
         {
-            info = await client.WatchInfoAsync(successor.Address, isLoadBalancer: false, info.Version, default);
+            info = await client.WatchInfoAsync(successor.Address, isLoadBalancer: false, info.Version, TestRun.Token);
         }
 
         await transfer;
@@ -116,12 +116,12 @@ public sealed class LeaderTrackerTests
         {
             HoldClock = new FakeTimeProvider(),
         };
-        var held = status.WaitForNewsAsync(status.Current.Version, default);
+        var held = status.WaitForNewsAsync(status.Current.Version, TestRun.Token);
         Assert.False(held.IsCompleted);
 
         await cluster.TransferLeadershipAsync(successor);
 
-        await held.WaitAsync(Timeout);
+        await held.WaitAsync(Timeout, TestRun.Token);
     }
 
     [Fact]
@@ -130,9 +130,9 @@ public sealed class LeaderTrackerTests
         using var node = new TcpListener(IPAddress.Loopback, 0);
         node.Start();
         await using var cluster = await TestCluster.StartAsync(new() { Size = 1 });
-        using var answer = await cluster.Leader.Client.GetAsync(cluster.Leader.Address);
+        using var answer = await cluster.Leader.Client.GetAsync(cluster.Leader.Address, TestRun.Token);
         await using var proxy = await TestProxy.StartAsync([new("NODES", $"leader=http://{node.LocalEndpoint}")]);
-        var body = await answer.Content.ReadAsStringAsync();
+        var body = await answer.Content.ReadAsStringAsync(TestRun.Token);
         var version = $"{NodeInfo.VersionHeaderName}: 7";
         var response = Encoding.UTF8.GetBytes(
             $"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: {body.Length}\r\n"
@@ -193,7 +193,7 @@ public sealed class LeaderTrackerTests
 
         await cluster.TransferLeadershipAsync(cluster["follower1"]);
 
-        await Task.WhenAll(news[0], news[1]).WaitAsync(Timeout);
+        await Task.WhenAll(news[0], news[1]).WaitAsync(Timeout, TestRun.Token);
         Assert.False(news[2].IsCompleted);
     }
 }

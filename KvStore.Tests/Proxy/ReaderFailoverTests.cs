@@ -12,9 +12,9 @@ public sealed class ReaderFailoverTests : IAsyncLifetime
 
     private TestCluster Cluster => Test.Cluster;
 
-    public Task InitializeAsync() => Test.InitializeAsync();
+    public ValueTask InitializeAsync() => Test.InitializeAsync();
 
-    public Task DisposeAsync() => Test.DisposeAsync();
+    public ValueTask DisposeAsync() => Test.DisposeAsync();
 
     [Theory]
     [InlineData("stopped")]

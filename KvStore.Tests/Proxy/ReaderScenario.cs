@@ -4,7 +4,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace KvStore.Tests.Proxy;
 
 /// <summary>A leader, two followers and a proxy whose reader endpoint uses both of them.</summary>
-public sealed class ReaderScenario : IAsyncLifetime, IAsyncDisposable
+public sealed class ReaderScenario : IAsyncLifetime
 {
     public TestCluster Cluster { get; } = new() { Size = 3 };
 
@@ -17,7 +17,7 @@ public sealed class ReaderScenario : IAsyncLifetime, IAsyncDisposable
         return scenario;
     }
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await Cluster.InitializeAsync();
         await Cluster.SetQuorumAsync(1);
@@ -29,13 +29,11 @@ public sealed class ReaderScenario : IAsyncLifetime, IAsyncDisposable
         "the proxy to use every node",
         () => Task.FromResult(Proxy.Tracker.Readers is { Suspended: [] } readers && readers.CountClients().Count == 3));
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await Proxy.DisposeAsync();
         await Cluster.DisposeAsync();
     }
-
-    ValueTask IAsyncDisposable.DisposeAsync() => new(DisposeAsync());
 
     /// <summary>Connects to the reader endpoint. Two clients in a row are on different followers.</summary>
     internal async Task<RedisClient> ConnectAsync()

@@ -297,9 +297,9 @@ public sealed class RecoveryTests
         var stream = (await test.OpenTunnelAsync()).Tunnel.Open();
 
         new RelayHandshake(ClientId: 1, new(IPAddress.Loopback, 1), new(7, Number: 1, term)).WriteTo(stream.Output);
-        await stream.Output.WriteAsync("PUBLISH news late\r\n"u8.ToArray());
+        await stream.Output.WriteAsync("PUBLISH news late\r\n"u8.ToArray(), TestRun.Token);
         await stream.ShutdownSendAsync();
-        await stream.Input.CopyToAsync(Stream.Null);
+        await stream.Input.CopyToAsync(Stream.Null, TestRun.Token);
 
         await (await test.ConnectAsync()).ExecuteAsync("PUBLISH news next");
         Assert.EndsWith(" next", await subscriber.ReadReplyAsync(), StringComparison.Ordinal);
@@ -370,7 +370,7 @@ public sealed class RecoveryTests
         using var request = new HttpRequestMessage(HttpMethod.Delete, "/keys/city");
         request.Headers.Add(ApiHeaders.Attempt, new RelayAttempt(1, 2, Term: 1, LostTerm: 1).Format());
 
-        using var response = await cluster.Leader.Client.SendAsync(request);
+        using var response = await cluster.Leader.Client.SendAsync(request, TestRun.Token);
 
         Assert.Equal(HttpStatusCode.Forbidden, response.StatusCode);
     }
@@ -419,7 +419,7 @@ public sealed class RecoveryTests
         Assert.Equal(lastIndex + 1, (await write).AssertOk().GetInt64("version"));
         (await read).AssertOk();
         await test.Proxy.WaitForMetricAsync("recoveries.*http", 1);
-        await release().WaitAsync(Eventually.Deadline); // The leader gets the first attempt only now.
+        await release().WaitAsync(Eventually.Deadline, TestRun.Token); // The leader gets the first attempt only now.
         Assert.Equal(lastIndex + 2, (await client.PutKeyAsync("key0", "last")).AssertOk().GetInt64("version"));
     }
 

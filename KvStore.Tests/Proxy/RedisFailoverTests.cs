@@ -245,11 +245,12 @@ public sealed class RedisFailoverTests
         Assert.Equal(":101", await client.ExecuteAsync("INCR balance"));
 
         // The old leader still claims to lead, which must not count while the proxy checks on its successor.
-        var successor = await test.Proxy.Tracker.WaitForLeaderAsync(TimeSpan.FromSeconds(60), default);
+        var successor = await test.Proxy.Tracker.WaitForLeaderAsync(TimeSpan.FromSeconds(60), TestRun.Token);
         for (var i = 0; i < 10; i++)
         {
             test.Proxy.Tracker.ReportFailure(successor!);
-            Assert.Same(successor, await test.Proxy.Tracker.WaitForLeaderAsync(TimeSpan.FromSeconds(60), default));
+            Assert.Same(
+                successor, await test.Proxy.Tracker.WaitForLeaderAsync(TimeSpan.FromSeconds(60), TestRun.Token));
         }
 
         Assert.Equal(":1", await client.ExecuteAsync("LPUSH jobs job"));
@@ -327,7 +328,7 @@ public sealed class RedisFailoverTests
         var sending = client.SendPipelineAsync(half);
         await Eventually.IsTrueAsync("no leader", () => Task.FromResult(test.Proxy.Tracker.Current is null));
         test.GetHttpLink("follower1").Heal();
-        await sending.WaitAsync(Eventually.Deadline);
+        await sending.WaitAsync(Eventually.Deadline, TestRun.Token);
 
         Assert.Equal(":2", (await client.ReadRepliesAsync(2 * half.Length))[^1]);
     }

@@ -49,7 +49,7 @@ public sealed class RedisRelayTests(ProxiedCluster shared) : IClassFixture<Proxi
     {
         await using var proxy = await shared.Nodes.StartProxyAsync(new() { ["SOCKETS"] = sockets });
         using var client = new TcpClient();
-        await client.ConnectAsync(IPAddress.Loopback, proxy.RedisPort);
+        await client.ConnectAsync(IPAddress.Loopback, proxy.RedisPort, TestRun.Token);
         using var replies = new StreamReader(client.GetStream());
         using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(90));
         await client.Client.SendAsync("PING\r\n"u8.ToArray());
@@ -109,17 +109,18 @@ public sealed class RedisRelayTests(ProxiedCluster shared) : IClassFixture<Proxi
         await using var cluster = await TestCluster.StartAsync(
             new() { Size = 2, Settings = { ["REDIS_PASSWORD"] = "password", ["SOCKETS"] = sockets } });
         using var client = new TcpClient();
-        await client.ConnectAsync(IPAddress.Loopback, cluster.GetRedisPort("leader"));
+        await client.ConnectAsync(IPAddress.Loopback, cluster.GetRedisPort("leader"), TestRun.Token);
         var connection = client.GetStream();
-        await connection.WriteAsync(RedisClient.Encode($"TUNNEL/1 {Convert.ToBase64String("password"u8)}"));
-        await connection.ReadExactlyAsync(new byte["+OK\r\n".Length]);
+        await connection.WriteAsync(
+            RedisClient.Encode($"TUNNEL/1 {Convert.ToBase64String("password"u8)}"), TestRun.Token);
+        await connection.ReadExactlyAsync(new byte["+OK\r\n".Length], TestRun.Token);
         var tunnel = new Tunnel(new TunnelLink(connection, connection, client.Dispose), maxUnsentBytes: 1_000);
         var running = tunnel.RunAsync();
         await using var stream = tunnel.Open();
         using var replies = new StreamReader(stream.Input.AsStream());
         using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(90));
 
-        await stream.Output.WriteAsync("TUNNEL/1\r\nGET city\r\n"u8.ToArray());
+        await stream.Output.WriteAsync("TUNNEL/1\r\nGET city\r\n"u8.ToArray(), TestRun.Token);
 
         Assert.Matches("^-ERR unknown command", await replies.ReadLineAsync(deadline.Token));
         Assert.Matches("^-NOAUTH", await replies.ReadLineAsync(deadline.Token));

@@ -10,10 +10,10 @@ public sealed class RedisSessionMemoryTests(RedisSessionMemoryTests.RoomyNode no
 
     private TestProxy _proxy = null!;
 
-    public async Task InitializeAsync() =>
+    public async ValueTask InitializeAsync() =>
         _proxy = await node.Cluster.StartProxyAsync(new() { [MemoryBudget.Setting] = "6" });
 
-    public Task DisposeAsync() => _proxy.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _proxy.DisposeAsync();
 
     [Fact]
     public async Task Unfinished_requests_are_kept_only_while_there_is_room_and_can_all_be_finished()
@@ -115,8 +115,8 @@ public sealed class RedisSessionMemoryTests(RedisSessionMemoryTests.RoomyNode no
     {
         public TestCluster Cluster { get; } = new() { Size = 1, Settings = { [MemoryBudget.Setting] = "1024" } };
 
-        public Task InitializeAsync() => Cluster.InitializeAsync();
+        public ValueTask InitializeAsync() => Cluster.InitializeAsync();
 
-        public Task DisposeAsync() => Cluster.DisposeAsync();
+        public ValueTask DisposeAsync() => Cluster.DisposeAsync();
     }
 }

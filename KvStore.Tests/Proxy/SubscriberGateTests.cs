@@ -18,7 +18,7 @@ public sealed class SubscriberGateTests
         gate.Set(subscriber, CreateLeader(CancellationToken.None));
         for (var move = 0; move < 2; move++)
         {
-            var waiting = gate.WaitAsync(_next, default);
+            var waiting = gate.WaitAsync(_next, TestRun.Token);
             Assert.False(waiting.IsCompleted);
 
             gate.Set(subscriber, _next);
@@ -37,13 +37,13 @@ public sealed class SubscriberGateTests
         await using var slow = new Client();
         gate.Set(moved, _next);
         gate.Set(slow, leader: null);
-        var waiting = gate.WaitAsync(_next, default);
+        var waiting = gate.WaitAsync(_next, TestRun.Token);
 
         _time.Advance(SubscriberGate.Timeout);
 
         Assert.True(await waiting);
         Assert.Equal((false, true), (moved.IsAborted, slow.IsAborted));
-        Assert.True(gate.WaitAsync(_next, default).IsCompleted);
+        Assert.True(gate.WaitAsync(_next, TestRun.Token).IsCompleted);
     }
 
     [Fact]
@@ -53,7 +53,7 @@ public sealed class SubscriberGateTests
         using var retirement = new CancellationTokenSource();
         await using var subscriber = new Client();
         gate.Set(subscriber, _next);
-        var waiting = gate.WaitAsync(CreateLeader(retirement.Token), default);
+        var waiting = gate.WaitAsync(CreateLeader(retirement.Token), TestRun.Token);
 
         await retirement.CancelAsync();
 

@@ -17,7 +17,7 @@ public sealed class CommandFuzzTests
         "STORE", "GET", "BY", "*->", "SET", "OVERFLOW", "FAIL", "LEN", "IDX", "MAXLEN", "MINID", "JUSTID", "FORCE",
     ];
 
-    public static IEnumerable<object[]> ReplyTables =>
+    public static TheoryData<string, string> ReplyTables =>
     [
         .. CommandTests.ReplyTables,
         .. BitmapTests.ReplyTables,

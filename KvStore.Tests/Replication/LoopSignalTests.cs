@@ -27,7 +27,7 @@ public sealed class LoopSignalTests
         var producers = Enumerable.Range(0, Producers).Select(_ => RunOnDedicatedThread(Produce));
 
         await Task.WhenAll(producers);
-        await consumer.WaitAsync(TestTimeout);
+        await consumer.WaitAsync(TestTimeout, TestRun.Token);
 
         void Consume()
         {
@@ -64,7 +64,7 @@ public sealed class LoopSignalTests
         var signal = CreateSignal(usesPoller);
         signal.Wake();
 
-        await RunOnDedicatedThread(() => signal.Wait(WaitTimeout)).WaitAsync(TestTimeout);
+        await RunOnDedicatedThread(() => signal.Wait(WaitTimeout)).WaitAsync(TestTimeout, TestRun.Token);
     }
 
     [LinuxTheory("epoll")]

@@ -13,7 +13,7 @@ public sealed class NodeThreadsTests
         using var workers = new NodeThreads(new LoopSignal(poller: null), threads);
 
         using var onDedicatedThread = await Task.Factory.StartNew(
-            workers.TryAcquireDiskReadPermit, default, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+            workers.TryAcquireDiskReadPermit, TestRun.Token, TaskCreationOptions.LongRunning, TaskScheduler.Default);
         var permits =
             await Task.Run(() => Enumerable.Range(0, 100).Select(_ => workers.TryAcquireDiskReadPermit()).ToList());
         permits.ForEach(permit => permit.Dispose());

@@ -1,5 +1,3 @@
-using Xunit.Abstractions;
-
 namespace KvStore.Tests.Replication;
 
 /// <summary>A failover of real processes that, unlike the system tests, runs on every platform.</summary>

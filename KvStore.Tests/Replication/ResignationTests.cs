@@ -15,6 +15,6 @@ public sealed class ResignationTests
         var resignation = node.Services.GetRequiredService<ClusterAdmin>()
             .ResignLeadershipAsync(TimeSpan.FromMinutes(10));
 
-        Assert.False(await resignation.WaitAsync(TimeSpan.FromSeconds(30)));
+        Assert.False(await resignation.WaitAsync(TimeSpan.FromSeconds(30), TestRun.Token));
     }
 }

@@ -18,9 +18,9 @@ public sealed class DefaultEndpointsTests
         using var client = new HttpClient { BaseAddress = new(service.Address) };
 
         Assert.True(service.App.Environment.IsProduction());
-        Assert.Equal("Healthy", await client.GetStringAsync("/health"));
-        Assert.Equal("Healthy", await client.GetStringAsync("/alive"));
-        Assert.Contains("target_info", await client.GetStringAsync("/metrics"));
+        Assert.Equal("Healthy", await client.GetStringAsync("/health", TestRun.Token));
+        Assert.Equal("Healthy", await client.GetStringAsync("/alive", TestRun.Token));
+        Assert.Contains("target_info", await client.GetStringAsync("/metrics", TestRun.Token));
     }
 
     [Theory]
@@ -32,7 +32,7 @@ public sealed class DefaultEndpointsTests
         await using var service = await TestService.StartAsync();
         using var client = new HttpClient { BaseAddress = new(service.Address) };
 
-        var response = await client.PostAsync(path, content: null);
+        var response = await client.PostAsync(path, content: null, cancellationToken: TestRun.Token);
 
         Assert.Equal(HttpStatusCode.MethodNotAllowed, response.StatusCode);
         Assert.Contains("GET", response.Content.Headers.Allow);
@@ -45,8 +45,8 @@ public sealed class DefaultEndpointsTests
             builder.Services.AddHealthChecks().AddCheck("disk", () => HealthCheckResult.Unhealthy()));
         using var client = new HttpClient { BaseAddress = new(service.Address) };
 
-        Assert.Equal(HttpStatusCode.ServiceUnavailable, (await client.GetAsync("/health")).StatusCode);
-        Assert.Equal(HttpStatusCode.OK, (await client.GetAsync("/alive")).StatusCode);
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, (await client.GetAsync("/health", TestRun.Token)).StatusCode);
+        Assert.Equal(HttpStatusCode.OK, (await client.GetAsync("/alive", TestRun.Token)).StatusCode);
     }
 
     [Fact]
@@ -57,11 +57,11 @@ public sealed class DefaultEndpointsTests
         await using var app = builder.Build();
         app.MapDefaultEndpoints(mapHealth: false);
         app.MapGet("/health", () => Results.Ok(new { status = "healthy" }));
-        await app.StartAsync();
+        await app.StartAsync(TestRun.Token);
         using var client = new HttpClient { BaseAddress = new(app.Urls.First()) };
 
-        Assert.Equal("""{"status":"healthy"}""", await client.GetStringAsync("/health"));
-        Assert.Equal("Healthy", await client.GetStringAsync("/alive"));
+        Assert.Equal("""{"status":"healthy"}""", await client.GetStringAsync("/health", TestRun.Token));
+        Assert.Equal("Healthy", await client.GetStringAsync("/alive", TestRun.Token));
     }
 
     [Fact]
@@ -73,7 +73,7 @@ public sealed class DefaultEndpointsTests
         var advice = new InstrumentAdvice<double> { HistogramBucketBoundaries = [0.0005, 7] };
         meter.CreateHistogram("kvstore.tests.duration", "s", advice: advice).Record(0.0001);
 
-        var scraped = await client.GetStringAsync("/metrics");
+        var scraped = await client.GetStringAsync("/metrics", TestRun.Token);
 
         var bounds = scraped.Split('\n')
             .Where(line => line.StartsWith("kvstore_tests_duration_seconds_bucket", StringComparison.Ordinal))

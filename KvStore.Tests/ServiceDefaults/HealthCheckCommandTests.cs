@@ -39,13 +39,13 @@ public sealed class HealthCheckCommandTests
         var error = new StringWriter();
         var check = Task.Run(() => HealthCheckCommand.Run(((IPEndPoint)listener.LocalEndpoint).Port, error));
 
-        using (var client = await listener.AcceptTcpClientAsync())
+        using (var client = await listener.AcceptTcpClientAsync(TestRun.Token))
         {
             var buffer = new byte[1000];
-            var count = await client.GetStream().ReadAsync(buffer);
+            var count = await client.GetStream().ReadAsync(buffer, TestRun.Token);
             var request = Encoding.ASCII.GetString(buffer, 0, count);
             Assert.StartsWith("GET /health HTTP/1.1", request, StringComparison.Ordinal);
-            await client.GetStream().WriteAsync(Encoding.UTF8.GetBytes(response));
+            await client.GetStream().WriteAsync(Encoding.UTF8.GetBytes(response), TestRun.Token);
         }
 
         Assert.Equal(exitCode, await check);

@@ -12,6 +12,7 @@ namespace KvStore.Tests.ServiceDefaults;
 /// <remarks>
 /// A tracer provider receives the spans of every test in the process, so these tests filter by path or by port.
 /// </remarks>
+[Collection(TracingTests.Name)]
 public sealed class TelemetryExportTests
 {
     private const string GreetingLog = "Said hello";

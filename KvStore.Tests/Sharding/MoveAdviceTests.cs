@@ -5,13 +5,17 @@ namespace KvStore.Tests.Sharding;
 
 /// <summary>Provokes the errors of the endpoints that move slots and change members, and follows the advice.</summary>
 [Trait(Speed.Trait, Speed.Medium)]
-public sealed class MoveAdviceTests : SlotMoveTestBase, IDisposable
+public sealed class MoveAdviceTests : SlotMoveTestBase
 {
     private const string MoveA = "POST moves?target=shard2&slots=15495";
 
     private readonly TemporaryFolder _folder = new();
 
-    public void Dispose() => _folder.Dispose();
+    public override async ValueTask DisposeAsync()
+    {
+        await base.DisposeAsync();
+        _folder.Dispose();
+    }
 
     [Fact]
     public async Task Refused_changes_of_members_are_corrected_as_the_errors_say()
@@ -28,13 +32,14 @@ public sealed class MoveAdviceTests : SlotMoveTestBase, IDisposable
         await AssertRefusedAsync(Target, "POST lost-members?name=shard2", "Ask the shards that remain");
         await AssertRefusedAsync(Source, "POST lost-members?name=shard2", "Run kvstore shard remove shard2");
         await AssertRefusedAsync(Source, "DELETE members/shard2", "Run kvstore shard remove");
-        (await Source.RunToolAsync("shard remove shard2")).AssertSuccess();
+        (await Source.RunToolAsync("shard remove shard2", TestRun.Token)).AssertSuccess();
 
         await Target.WaitForAsync("DBSIZE", "Connect to another shard");
         Assert.Equal([":1"], await RunAsync(Source, "DBSIZE"));
         await AssertRefusedAsync(Target, add, "Ask a shard that is a member");
         Assert.Empty((await SendAsync(Source, add)).Text);
-        (await Source.RunToolAsync("shard convert")).AssertError(1, "To add a shard, run kvstore shard add");
+        (await Source.RunToolAsync("shard convert", TestRun.Token))
+            .AssertError(1, "To add a shard, run kvstore shard add");
         (await AddAsync()).AssertSuccess();
         Assert.Equal(["$1 1"], await RunAsync(Target, "GET a"));
     }
@@ -52,7 +57,7 @@ public sealed class MoveAdviceTests : SlotMoveTestBase, IDisposable
         var during = await BackUpAsync(Source);
 
         await AssertRefusedAsync(Source, MoveB, "Wait until that has ended");
-        (await Source.RunToolAsync("shard cancel")).AssertError(1, "kvstore shard remove");
+        (await Source.RunToolAsync("shard cancel", TestRun.Token)).AssertError(1, "kvstore shard remove");
         await ResumeAsync(adding);
 
         foreach (var (shard, index) in new[] { (Source, before), (Target, await BackUpAsync(Target)) })
@@ -66,7 +71,7 @@ public sealed class MoveAdviceTests : SlotMoveTestBase, IDisposable
         await AssertRefusedAsync(Source, MoveA, "Name slots that shard1 owns");
         (await SendAsync(Source, MoveB)).AssertOk();
         await Target.WaitForAsync("GET b", "$1 2");
-        (await Source.RunToolAsync("shard remove shard2")).AssertSuccess();
+        (await Source.RunToolAsync("shard remove shard2", TestRun.Token)).AssertSuccess();
         Assert.Equal(["$1 1", "$1 2"], await RunAsync(Source, "GET a", "GET b"));
     }
 

@@ -14,7 +14,8 @@ public sealed class NewShardCheckTests
         await second.StartAsync(first, second);
         var add = $"shard add {second.Url}";
 
-        (await first.RunToolAsync(add)).AssertError(1, $"BACKUP_URL is unset on shard2, but '{folder.Path}' on shard1");
+        (await first.RunToolAsync(add, TestRun.Token))
+            .AssertError(1, $"BACKUP_URL is unset on shard2, but '{folder.Path}' on shard1");
 
         var different = new Dictionary<string, string>
         {
@@ -27,7 +28,7 @@ public sealed class NewShardCheckTests
         };
         different.ToList().ForEach(setting => second.Nodes.Settings[setting.Key] = setting.Value);
         await second.RestartAsync(first, second);
-        var refusal = await first.RunToolAsync(add);
+        var refusal = await first.RunToolAsync(add, TestRun.Token);
         Assert.All(different.Keys, name => refusal.AssertError(1, $"{name} is"));
         Assert.DoesNotContain("hunter2", refusal.Error);
         Assert.DoesNotContain("shard2", $"{await first.Primary.GetJsonAsync("/shards")}");
@@ -36,7 +37,7 @@ public sealed class NewShardCheckTests
         second.Nodes.Settings["ALLOW_FLUSH"] = "true";
         second.Nodes.Settings["BACKUP_URL"] = $"{folder.Path}/";
         await second.RestartAsync(first, second);
-        (await first.RunToolAsync(add)).AssertSuccess();
+        (await first.RunToolAsync(add, TestRun.Token)).AssertSuccess();
     }
 
     [Fact]
@@ -47,7 +48,7 @@ public sealed class NewShardCheckTests
         await third.StartAsync(first, second, third);
         await first.Primary.ExecuteAsync("ACL SETUSER shop");
 
-        var result = await first.RunToolAsync($"shard add {third.Url}");
+        var result = await first.RunToolAsync($"shard add {third.Url}", TestRun.Token);
 
         Assert.Contains("Warning: The shards differ in: user shop.", result.AssertSuccess().Error);
     }

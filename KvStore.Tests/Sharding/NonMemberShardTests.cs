@@ -33,7 +33,8 @@ public sealed class NonMemberShardTests : SlotMoveTestBase
         Assert.All(await client.ExecutePipelineAsync(commands), reply => Assert.StartsWith("-CLUSTERDOWN", reply));
         Assert.StartsWith("-EXECABORT", (await client.ExecutePipelineAsync("MULTI", LoadFunction, "EXEC"))[^1]);
         using var http = new HttpClient(NodeClient.CreateHandler(certificates: null)) { BaseAddress = new(Target.Url) };
-        using var change = await http.PostAsJsonAsync("/config/eviction", new { shared = true, maxmemory = "1mb" });
+        using var change = await http.PostAsJsonAsync(
+            "/config/eviction", new { shared = true, maxmemory = "1mb" }, cancellationToken: TestRun.Token);
         Assert.Equal(HttpStatusCode.ServiceUnavailable, change.StatusCode);
         (await http.FetchAsync("/state")).AssertProblem(HttpStatusCode.ServiceUnavailable);
 

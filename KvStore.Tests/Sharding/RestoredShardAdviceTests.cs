@@ -63,7 +63,7 @@ public sealed class RestoredShardAdviceTests : ShardDisasterTestBase
         TestShard[] rehearsal = [Create("shard1"), Create("shard2")];
         await Task.WhenAll(rehearsal.Select(shard => SwapDataAsync(shard, Path.Combine(data, shard.Name))));
         await TestShard.StartAllAsync(rehearsal);
-        (await rehearsal[0].RunToolAsync("backup create")).AssertSuccess();
+        (await rehearsal[0].RunToolAsync("backup create", TestRun.Token)).AssertSuccess();
         await SetAsync(Second, "a", "new");
         await BackUpAsync();
         var maps = await Task.WhenAll(Second.GetMapAsync(), rehearsal[1].GetMapAsync());
@@ -108,13 +108,13 @@ public sealed class RestoredShardAdviceTests : ShardDisasterTestBase
     [Fact]
     public async Task The_only_shard_serves_its_restored_keys_after_a_recovery()
     {
-        (await First.RunToolAsync("shard remove shard2")).AssertSuccess();
+        (await First.RunToolAsync("shard remove shard2", TestRun.Token)).AssertSuccess();
         await BackUpAsync();
         await SwapDataAsync(First, await RestoreAsync("shard1"));
         await First.RestartAsync(First);
         await First.WaitForProblemAsync("If there are none, run kvstore shard recover shard1");
 
-        (await First.RunToolAsync("shard recover shard1 --accept-data-loss")).AssertSuccess();
+        (await First.RunToolAsync("shard recover shard1 --accept-data-loss", TestRun.Token)).AssertSuccess();
 
         Assert.Equal("$3 old", await First.Primary.ExecuteAsync("GET a"));
     }
@@ -135,14 +135,14 @@ public sealed class RestoredShardAdviceTests : ShardDisasterTestBase
         await empty.GetMapAsync();
 
         stub.Response = new("/admin/shard/lost-slots", HttpStatusCode.NotFound); // As in the previous release.
-        (await First.RunToolAsync(Recover)).AssertError(1, "Upgrade all nodes");
+        (await First.RunToolAsync(Recover, TestRun.Token)).AssertError(1, "Upgrade all nodes");
         stub.Response = new("/admin/shard/lost-slots", HttpStatusCode.NoContent); // As if it were wiped once more.
-        (await First.RunToolAsync(Recover)).AssertError(1, "Run the command again for the new plan");
+        (await First.RunToolAsync(Recover, TestRun.Token)).AssertError(1, "Run the command again for the new plan");
         stub.Response = new("/admin/shard", HttpStatusCode.ServiceUnavailable); // As without a quorum.
-        (await empty.RunToolAsync(Recover)).AssertError(1, "Pass another with --node");
+        (await empty.RunToolAsync(Recover, TestRun.Token)).AssertError(1, "Pass another with --node");
 
         stub.Response = null;
-        (await First.RunToolAsync(Recover)).AssertSuccess();
+        (await First.RunToolAsync(Recover, TestRun.Token)).AssertSuccess();
         await SetAsync(empty, "a", "new");
         Assert.Equal("$3 old", await First.Primary.ExecuteAsync("GET c"));
     }
@@ -165,7 +165,8 @@ public sealed class RestoredShardAdviceTests : ShardDisasterTestBase
 
         var recovery = await KvStoreCli.RunAsync(
             ["shard", "recover", "shard2", "--accept-data-loss", "--node", empty.Nodes.GetUrl("leader")],
-            new() { ["CLUSTER_SECRET"] = TestShard.Secret });
+            new() { ["CLUSTER_SECRET"] = TestShard.Secret },
+            TestRun.Token);
 
         recovery.AssertSuccess();
         Assert.Null(stub.Response);
@@ -177,7 +178,7 @@ public sealed class RestoredShardAdviceTests : ShardDisasterTestBase
     {
         var third = Create("shard3");
         await third.StartAsync(First, Second, third);
-        await GetMembers(First).AddAsync(third.Name, third.Entry, default);
+        await GetMembers(First).AddAsync(third.Name, third.Entry, TestRun.Token);
         await third.WaitForAsync("EVAL \"return 'joined'\" 0", "$6 joined");
         await BackUpAsync();
         var data = await RestoreAsync();
@@ -192,7 +193,7 @@ public sealed class RestoredShardAdviceTests : ShardDisasterTestBase
         await GetMembers(First).DeclareLostAsync(third.Name); // The command's first step.
         await First.WaitForProblemAsync("run any interrupted kvstore shard command again");
 
-        (await First.RunToolAsync("shard recover shard3 --remove --accept-data-loss")).AssertSuccess();
+        (await First.RunToolAsync("shard recover shard3 --remove --accept-data-loss", TestRun.Token)).AssertSuccess();
 
         await First.WaitForAsync("GET c", "$3 old");
         await Second.WaitForAsync("GET a", "$3 old");
@@ -211,10 +212,11 @@ public sealed class RestoredShardAdviceTests : ShardDisasterTestBase
         await GetMembers(First).DeclareLostAsync(third.Name); // The command's first step.
         await First.WaitForProblemAsync("run kvstore shard recover shard1");
 
-        (await First.RunToolAsync("shard recover shard1")).AssertError(1, "name it too if it is lost");
-        (await First.RunToolAsync("shard recover shard1 shard3")).AssertError(1, "pass --remove");
-        (await First.RunToolAsync("shard recover shard1 shard3 --remove")).AssertError(1, "leave it out");
-        (await First.RunToolAsync("shard recover shard3 --remove --accept-data-loss")).AssertSuccess();
+        (await First.RunToolAsync("shard recover shard1", TestRun.Token)).AssertError(1, "name it too if it is lost");
+        (await First.RunToolAsync("shard recover shard1 shard3", TestRun.Token)).AssertError(1, "pass --remove");
+        (await First.RunToolAsync("shard recover shard1 shard3 --remove", TestRun.Token))
+            .AssertError(1, "leave it out");
+        (await First.RunToolAsync("shard recover shard3 --remove --accept-data-loss", TestRun.Token)).AssertSuccess();
 
         await First.WaitForAsync("GET b", "$3 old");
     }
@@ -225,14 +227,14 @@ public sealed class RestoredShardAdviceTests : ShardDisasterTestBase
         var third = await AddThirdAsync();
         await BackUpAsync();
         await SwapDataAsync(third, await RestoreAsync("shard3"));
-        await GetMembers(First).AddAsync("shard4", Create("shard4").Entry, default);
+        await GetMembers(First).AddAsync("shard4", Create("shard4").Entry, TestRun.Token);
         await Eventually.IsTrueAsync(
             "the new member", async () => (await Second.GetMapAsync()).MemberNames.Contains("shard4"));
 
         // Both reach the third shard, but not each other.
         await First.RestartAsync(First, Create("shard2"), third);
         await Second.RestartAsync(Create("shard1"), Second, third);
-        await GetMembers(First).RemoveAsync("shard4", default);
+        await GetMembers(First).RemoveAsync("shard4", TestRun.Token);
         await third.RestartAsync(First, Second, third);
         await third.WaitForProblemAsync("shard2 has yet to record");
         await third.WaitForProblemAsync("make sure that they reach all other shards");

@@ -32,7 +32,7 @@ public sealed class ShardCommandAdviceTests : ShardDisasterTestBase
         await RestartAsync(Second, backupUrl: "", First, Second);
         await Second.WaitForAsync("GET a", "$3 old");
 
-        var diff = await First.RunToolAsync("shard diff");
+        var diff = await First.RunToolAsync("shard diff", TestRun.Token);
 
         Assert.Matches("variable BACKUP_URL differs: .* unset on shard2", diff.AssertExitCode(3).Output);
         await RestartAsync(Second, BackupUrl, First, Second);
@@ -76,7 +76,7 @@ public sealed class ShardCommandAdviceTests : ShardDisasterTestBase
         await third.StartAsync(First, Second, third);
         await third.GetMapAsync();
         await AssertRefusedAsync(Recover, "Restore it first, or name it too");
-        (await First.RunToolAsync("shard recover shard2 shard3")).AssertExitCode(3);
+        (await First.RunToolAsync("shard recover shard2 shard3", TestRun.Token)).AssertExitCode(3);
         await SwapDataAsync(third, await RestoreAsync("shard3"));
         await third.RestartAsync(First, Second, third);
         await RunAsync(Recover);
@@ -109,7 +109,7 @@ public sealed class ShardCommandAdviceTests : ShardDisasterTestBase
             OnProgress = (status, _) => Assert.DoesNotContain("shard2", status),
         };
 
-        var error = await Assert.ThrowsAsync<NodeException>(() => removal.PlanAsync(default));
+        var error = await Assert.ThrowsAsync<NodeException>(() => removal.PlanAsync(TestRun.Token));
 
         Assert.Contains("Run the command again when it is up", error.Message);
         await RunAsync("shard remove shard2");
@@ -222,16 +222,16 @@ public sealed class ShardCommandAdviceTests : ShardDisasterTestBase
         var third = Create("shard3");
         var add = $"shard add {third.Url}";
         await third.StartAsync();
-        (await third.RunToolAsync("shard exec SET a own")).AssertError(1, "with any Redis client");
+        (await third.RunToolAsync("shard exec SET a own", TestRun.Token)).AssertError(1, "with any Redis client");
         await SetAsync(third, "a", "own");
         await AssertRefusedAsync(add, "nodes that have SHARD and SHARDS");
         await third.RestartAsync(First, Second, third);
         await AssertRefusedAsync(add, "shard3 has keys");
-        (await third.RunToolAsync(add)).AssertError(1, "Pass a shard that has slots with --node");
+        (await third.RunToolAsync(add, TestRun.Token)).AssertError(1, "Pass a shard that has slots with --node");
 
         await third.RestartAsync();
-        (await third.RunToolAsync("shard rebalance")).AssertError(1, "kvstore shard convert");
-        (await third.RunToolAsync("shard convert --watch 0.1")).AssertSuccess();
+        (await third.RunToolAsync("shard rebalance", TestRun.Token)).AssertError(1, "kvstore shard convert");
+        (await third.RunToolAsync("shard convert --watch 0.1", TestRun.Token)).AssertSuccess();
         await third.RestartAsync(third);
         await third.WaitForAsync("GET a", "$3 own");
         await AssertRefusedAsync(add, "A new shard needs empty data directories, and all shards in SHARDS");
@@ -249,7 +249,8 @@ public sealed class ShardCommandAdviceTests : ShardDisasterTestBase
         await AssertRefusedAsync("shard add db3", "no HTTP address such as");
         await AssertRefusedAsync("shard remove shard1 shard2", "At least one shard must remain");
         await AssertRefusedAsync("shard diff --skip shard1 --skip shard2", "--skip names every shard");
-        (await First.RunToolAsync("shard rebalance --node ftp://db1")).AssertError(2, "must be an HTTP address");
+        (await First.RunToolAsync("shard rebalance --node ftp://db1", TestRun.Token))
+            .AssertError(2, "must be an HTTP address");
         (await KvStoreCli.RunAsync("shard", "rebalance", "--node", First.Url)).AssertError(1, "Set CLUSTER_SECRET");
 
         var third = await AddThirdAsync();

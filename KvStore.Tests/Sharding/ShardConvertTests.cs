@@ -22,11 +22,11 @@ public sealed class ShardConvertTests
         using var app = builder.Build();
         var database = app.Services.GetRequiredService<IConnectionMultiplexer>().GetDatabase();
 
-        var checking = cluster.RunToolAsync("shard convert --watch 0.3");
+        var checking = cluster.RunToolAsync("shard convert --watch 0.3", TestRun.Token);
         while (!checking.IsCompleted)
         {
             await database.StringIncrementAsync("visits");
-            await app.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
+            await app.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync(TestRun.Token);
         }
 
         (await checking).AssertSuccess();
@@ -42,7 +42,7 @@ public sealed class ShardConvertTests
         using var client = await cluster.Nodes.Leader.ConnectRedisAsync();
         await client.ExecutePipelineAsync($"CLIENT SETINFO LIB-NAME {library}", $"SENTINEL {lookup}");
 
-        var check = await cluster.RunToolAsync("shard convert --watch 0.1");
+        var check = await cluster.RunToolAsync("shard convert --watch 0.1", TestRun.Token);
 
         Assert.Equal(3, check.ExitCode);
         Assert.Contains("finds the leader with SENTINEL", check.Output);

@@ -5,7 +5,7 @@ namespace KvStore.Tests.Sharding;
 /// <summary>
 /// Two shards with backups. The first has the keys b and c, and the second d and a. A third shard would get c and a.
 /// </summary>
-public abstract class ShardDisasterTestBase : IAsyncLifetime, IDisposable
+public abstract class ShardDisasterTestBase : IAsyncLifetime
 {
     private readonly TemporaryFolder _folder = new();
     private readonly List<TestShard> _shards = [];
@@ -22,17 +22,16 @@ public abstract class ShardDisasterTestBase : IAsyncLifetime, IDisposable
 
     protected string BackupUrl => Path.Combine(_folder.Path, "backups");
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await TestShard.StartAllAsync(First, Second);
         await SetAsync(First, "c", "old");
         await SetAsync(Second, "a", "old");
     }
 
-    public Task DisposeAsync() => Task.WhenAll(_shards.Select(shard => shard.DisposeAsync().AsTask()));
-
-    public void Dispose()
+    public async ValueTask DisposeAsync()
     {
+        await Task.WhenAll(_shards.Select(shard => shard.DisposeAsync().AsTask()));
         _folder.Dispose();
         GC.SuppressFinalize(this);
     }

@@ -35,7 +35,7 @@ public sealed class ShardGenerationTests : ShardDisasterTestBase
         await third.WaitForProblemAsync("shard3 is no member");
         await SwapDataAsync(third, data: null);
         await third.RestartAsync(First, Second, third);
-        (await First.RunToolAsync($"shard add {third.Url}")).AssertSuccess();
+        (await First.RunToolAsync($"shard add {third.Url}", TestRun.Token)).AssertSuccess();
         Assert.Equal("$3 new", await third.Primary.ExecuteAsync("GET a"));
     }
 
@@ -49,11 +49,11 @@ public sealed class ShardGenerationTests : ShardDisasterTestBase
 
         Assert.StartsWith("-CLUSTERDOWN", await third.Primary.ExecuteAsync("SET a stale"));
         await third.WaitForProblemAsync("has been replaced");
-        (await First.RunToolAsync($"shard add {third.Url}")).AssertError(1, "has been replaced");
+        (await First.RunToolAsync($"shard add {third.Url}", TestRun.Token)).AssertError(1, "has been replaced");
         Assert.Equal("$3 new", await Second.Primary.ExecuteAsync("GET a"));
         await SwapDataAsync(third, data: null);
         await third.RestartAsync(First, Second, third);
-        (await First.RunToolAsync($"shard add {third.Url}")).AssertSuccess();
+        (await First.RunToolAsync($"shard add {third.Url}", TestRun.Token)).AssertSuccess();
         Assert.Equal("$3 new", await third.Primary.ExecuteAsync("GET a"));
     }
 
@@ -72,7 +72,7 @@ public sealed class ShardGenerationTests : ShardDisasterTestBase
         await First.WaitForProblemAsync("shard3 was added after the restored point");
         if (isKept)
         {
-            (await First.RunToolAsync("shard recover shard1 --accept-data-loss")).AssertSuccess();
+            (await First.RunToolAsync("shard recover shard1 --accept-data-loss", TestRun.Token)).AssertSuccess();
             await Second.WaitForAsync("GET a", $"-MOVED 15495 {third.RedisAddress}");
             Assert.Equal("$3 new", await third.Primary.ExecuteAsync("GET a"));
         }
@@ -119,7 +119,8 @@ public sealed class ShardGenerationTests : ShardDisasterTestBase
         (await KvStoreCli.RunAsync("snapshot", "restore", file, "--data", copy.DataDirectory)).AssertSuccess();
         await copy.StartAsync(copy);
 
-        (await copy.RunToolAsync("shard recover shard1 shard2 --remove --accept-data-loss")).AssertSuccess();
+        (await copy.RunToolAsync("shard recover shard1 shard2 --remove --accept-data-loss", TestRun.Token))
+            .AssertSuccess();
 
         Assert.Equal("$3 old", await copy.Primary.ExecuteAsync("GET a"));
         Assert.Equal("$3 new", await Second.Primary.ExecuteAsync("GET a"));

@@ -3,7 +3,6 @@ using KvStore.Node.Sharding;
 using KvStore.Storage;
 using KvStore.Tests.Cli;
 using Microsoft.Extensions.DependencyInjection;
-using Xunit.Abstractions;
 
 namespace KvStore.Tests.Sharding;
 
@@ -70,7 +69,7 @@ public sealed class ShardReplacementTests(ITestOutputHelper output) : ShardDisas
         await First.Primary.DisposeAsync();
         await Second.RestartAsync(First, Second);
         await SetAsync(Second, "a", "stale");
-        await Second.RunToolAsync("backup create");
+        await Second.RunToolAsync("backup create", TestRun.Token);
 
         (await TryRestoreAsync("", CreatePath())).AssertError(1, "Choose one with --cluster");
         (await TryRestoreAsync("shard2", CreatePath())).AssertError(1, "Choose one with --cluster");
@@ -110,11 +109,12 @@ public sealed class ShardReplacementTests(ITestOutputHelper output) : ShardDisas
         await Second.RestartAsync(First, Second);
         await Second.WaitForProblemAsync("shard2 has started without its data");
         Assert.StartsWith("-CLUSTERDOWN", await Second.Primary.ExecuteAsync("GET a"));
-        Assert.Contains("8192-16383", (await First.RunToolAsync("shard recover shard2")).AssertExitCode(3).Output);
+        Assert.Contains(
+            "8192-16383", (await First.RunToolAsync("shard recover shard2", TestRun.Token)).AssertExitCode(3).Output);
 
         if (remedy == "nothing")
         {
-            (await First.RunToolAsync("shard recover shard2 --accept-data-loss")).AssertSuccess();
+            (await First.RunToolAsync("shard recover shard2 --accept-data-loss", TestRun.Token)).AssertSuccess();
         }
         else
         {
@@ -133,7 +133,7 @@ public sealed class ShardReplacementTests(ITestOutputHelper output) : ShardDisas
         await First.RestartAsync(First);
 
         await First.WaitForProblemAsync("shard1 has started without its data");
-        (await Second.RunToolAsync("shard recover shard1 --accept-data-loss")).AssertSuccess();
+        (await Second.RunToolAsync("shard recover shard1 --accept-data-loss", TestRun.Token)).AssertSuccess();
         Assert.Equal("$-1", await First.Primary.ExecuteAsync("GET c"));
         Assert.Equal($"-MOVED 15495 {Second.RedisAddress}", await First.Primary.ExecuteAsync("GET a"));
     }
@@ -214,7 +214,7 @@ public sealed class ShardReplacementTests(ITestOutputHelper output) : ShardDisas
         var third = await AddThirdAsync();
         await BackUpAsync();
         var early = await RestoreAsync("shard2");
-        (await First.RunToolAsync("shard remove shard3")).AssertSuccess();
+        (await First.RunToolAsync("shard remove shard3", TestRun.Token)).AssertSuccess();
         await third.Nodes.StopAllAsync();
         await third.Primary.DisposeAsync();
 
@@ -235,18 +235,19 @@ public sealed class ShardReplacementTests(ITestOutputHelper output) : ShardDisas
         var id = (await Second.GetMapAsync()).ConfirmedBy;
         var index = (await Second.Primary.GetStatusAsync()).GetInt64("commit_index");
         await BackUpAsync();
-        (await First.RunToolAsync(Recover)).AssertError(1, "shard2 is running with its data");
+        (await First.RunToolAsync(Recover, TestRun.Token)).AssertError(1, "shard2 is running with its data");
         await Second.Nodes.StopAllAsync();
         await Second.Primary.DisposeAsync();
-        (await First.RunToolAsync("shard remove shard2")).AssertError(1, "kvstore shard recover shard2");
-        (await First.RunToolAsync("shard recover shard2 --accept-data-loss")).AssertError(1, "--remove");
-        (await First.RunToolAsync("shard recover shard2 --remove")).AssertExitCode(3);
+        (await First.RunToolAsync("shard remove shard2", TestRun.Token)).AssertError(1, "kvstore shard recover shard2");
+        (await First.RunToolAsync("shard recover shard2 --accept-data-loss", TestRun.Token)).AssertError(1, "--remove");
+        (await First.RunToolAsync("shard recover shard2 --remove", TestRun.Token)).AssertExitCode(3);
 
-        Assert.Contains("stay stopped", (await First.RunToolAsync(Recover)).AssertSuccess().Output);
+        Assert.Contains("stay stopped", (await First.RunToolAsync(Recover, TestRun.Token)).AssertSuccess().Output);
 
         Assert.Equal("$-1", await First.Primary.ExecuteAsync("GET a"));
         (await First.RunToolAsync(
-            $"backup restore-keys --url {BackupUrl}/shard2 --cluster {id} --index {index} --match *")).AssertSuccess();
+            $"backup restore-keys --url {BackupUrl}/shard2 --cluster {id} --index {index} --match *",
+            TestRun.Token)).AssertSuccess();
         Assert.Equal("$3 old", await First.Primary.ExecuteAsync("GET a"));
         Second.HasLongPolls = true;
         await Second.StartAsync(First, Second);
@@ -258,13 +259,13 @@ public sealed class ShardReplacementTests(ITestOutputHelper output) : ShardDisas
     [Fact]
     public async Task A_user_is_revoked_while_a_shard_is_lost_and_does_not_return_with_its_backup()
     {
-        (await First.RunToolAsync("shard exec ACL SETUSER shop on >password ~* +@all")).AssertSuccess();
+        (await First.RunToolAsync("shard exec ACL SETUSER shop on >password ~* +@all", TestRun.Token)).AssertSuccess();
         await BackUpAsync();
         await SwapDataAsync(Second, await RestoreAsync("shard2"));
         await Second.Primary.DisposeAsync();
-        (await First.RunToolAsync("shard exec ACL DELUSER shop")).AssertError(1, "--skip shard2");
+        (await First.RunToolAsync("shard exec ACL DELUSER shop", TestRun.Token)).AssertError(1, "--skip shard2");
 
-        (await First.RunToolAsync("shard exec --skip shard2 ACL DELUSER shop")).AssertSuccess();
+        (await First.RunToolAsync("shard exec --skip shard2 ACL DELUSER shop", TestRun.Token)).AssertSuccess();
 
         await Second.StartAsync(First, Second);
         await Second.WaitForAsync("GET a", "$3 old");

@@ -17,12 +17,12 @@ public sealed class ShardRestoreChoiceTests : ShardDisasterTestBase
         shard.Nodes.Settings["BACKUP_URL"] = Path.Combine(BackupUrl, "converted");
         await shard.StartAsync();
         await SetAsync(shard, "a", "old");
-        (await shard.RunToolAsync("backup create")).AssertSuccess();
+        (await shard.RunToolAsync("backup create", TestRun.Token)).AssertSuccess();
         var before = Assert.Single(await LoadAsync("converted"));
-        (await shard.RunToolAsync("shard convert --watch 0.1")).AssertSuccess();
+        (await shard.RunToolAsync("shard convert --watch 0.1", TestRun.Token)).AssertSuccess();
         await shard.RestartAsync(shard);
         await shard.WaitForAsync("SET b new", "+OK");
-        (await shard.RunToolAsync("backup create")).AssertSuccess();
+        (await shard.RunToolAsync("backup create", TestRun.Token)).AssertSuccess();
         var time = BackupRange.Format(before.Ranges[^1].LastTimeMs);
 
         foreach (var options in new string[][] { ["--json"], ["--json", "--cluster", before.ClusterId] })
@@ -73,7 +73,7 @@ public sealed class ShardRestoreChoiceTests : ShardDisasterTestBase
         await BackUpAsync();
         var ids = await GetIdsAsync(First, Second);
         var rehearsal = await StartCopyAsync(await RestoreAsync(), BackupUrl);
-        (await rehearsal[0].RunToolAsync("backup create")).AssertSuccess();
+        (await rehearsal[0].RunToolAsync("backup create", TestRun.Token)).AssertSuccess();
         await SetAsync(Second, "a", "new");
         var overlap = await MarkTimeAsync(First, Second);
         var mixed = await GetIdsAsync(First, rehearsal[1]);
@@ -100,7 +100,7 @@ public sealed class ShardRestoreChoiceTests : ShardDisasterTestBase
         await BackUpAsync();
         await Second.RestartAsync(Create("shard1"), Second); // It reaches no other shard.
         await SetAsync(Second, "a", "stale");
-        await Second.RunToolAsync("backup create");
+        await Second.RunToolAsync("backup create", TestRun.Token);
         await Second.Nodes.StopAllAsync();
         await MarkTimeAsync(First, successor);
 
@@ -171,10 +171,12 @@ public sealed class ShardRestoreChoiceTests : ShardDisasterTestBase
         await AssertRefusedAsync("", "from kvstore backup list", "--cluster", "typo");
         await AssertRefusedAsync("shard2", "These ranges can be restored", "--cluster", "typo");
         (await TryRestoreAsync("", BackupUrl)).AssertError(1, "Restore into a new or empty directory");
-        (await First.RunToolAsync("backup list")).AssertError(1, $"as in {BackupUrl}/shard1");
+        (await First.RunToolAsync("backup list", TestRun.Token)).AssertError(1, $"as in {BackupUrl}/shard1");
 
         var id = await GetIdsAsync(First);
-        Assert.Contains(id, (await First.RunToolAsync($"backup list --url {BackupUrl}/shard1")).AssertSuccess().Output);
+        Assert.Contains(
+            id,
+            (await First.RunToolAsync($"backup list --url {BackupUrl}/shard1", TestRun.Token)).AssertSuccess().Output);
         await RestoreAsync("shard2", "--index", $"{(await LoadAsync("shard2"))[0].Ranges[^1].LastIndex}");
         await AssertValueAsync(await RestoreAsync("", "--time", time, "--cluster", id), "old");
     }
@@ -190,7 +192,7 @@ public sealed class ShardRestoreChoiceTests : ShardDisasterTestBase
         await SwapDataAsync(Second, await RestoreAsync("shard2"));
         await Task.WhenAll(First.RestartAsync(First, Second), Second.RestartAsync(First, Second));
         await First.GetMapAsync();
-        (await Second.RunToolAsync("shard recover shard1 --accept-data-loss")).AssertSuccess();
+        (await Second.RunToolAsync("shard recover shard1 --accept-data-loss", TestRun.Token)).AssertSuccess();
 
         Assert.Equal("$3 old", await Second.Primary.ExecuteAsync("GET a"));
     }
@@ -251,7 +253,7 @@ public sealed class ShardRestoreChoiceTests : ShardDisasterTestBase
         await First.RestartAsync(First, Second);
         (await Second.Nodes.PostAdminAsync("/admin/shard/moves?target=shard1&slots=15495")).AssertOk();
         await Eventually.IsTrueAsync("the move's end", async () => (await Second.GetMapAsync()).Move is null);
-        await Second.RunToolAsync("backup create");
+        await Second.RunToolAsync("backup create", TestRun.Token);
 
         await AssertRefusedAsync("", "before or after that move on both");
 
@@ -263,7 +265,7 @@ public sealed class ShardRestoreChoiceTests : ShardDisasterTestBase
     {
         var third = Create("shard3");
         await First.Nodes.PostAdminAsync($"/admin/shard/members?address={third.Entry}");
-        await First.RunToolAsync("backup create");
+        await First.RunToolAsync("backup create", TestRun.Token);
         var data = CreatePath();
 
         Assert.Contains("Start it empty", (await TryRestoreAsync("", data)).AssertSuccess().Error);

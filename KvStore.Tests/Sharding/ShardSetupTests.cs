@@ -246,7 +246,7 @@ public sealed class ShardSetupTests
             Settings = { ["SHARD"] = "a", ["SHARDS"] = "a=h:1 http://h:2", ["CLUSTER_SECRET"] = "" },
         };
 
-        var error = await Assert.ThrowsAsync<SettingsException>(nodes.InitializeAsync);
+        var error = await Assert.ThrowsAsync<SettingsException>(() => nodes.InitializeAsync().AsTask());
 
         Assert.StartsWith("CLUSTER_SECRET", Assert.Single(error.Errors));
     }
@@ -286,11 +286,11 @@ public sealed class ShardSetupTests
                 "^A script .*\nA transaction with 'a' and 'b' .*\nMSET .*\nSWAPDB .*\nNothing", check.Output);
         });
 
-        (await first.RunToolAsync("shard convert --watch 0.1 --force")).AssertSuccess();
+        (await first.RunToolAsync("shard convert --watch 0.1 --force", TestRun.Token)).AssertSuccess();
         await Task.WhenAll(first.RestartAsync(first, second), second.StartAsync(first, second));
 
         await first.WaitForAsync("GET a", "$1 1");
-        (await first.RunToolAsync("shard rebalance")).AssertSuccess();
+        (await first.RunToolAsync("shard rebalance", TestRun.Token)).AssertSuccess();
         Assert.Equal("$1 1", await second.Primary.ExecuteAsync("GET a"));
     }
 

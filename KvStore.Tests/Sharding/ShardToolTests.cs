@@ -6,7 +6,7 @@ namespace KvStore.Tests.Sharding;
 
 /// <summary>The <c>kvstore</c> tool with two shards. The first has the keys b and f, and the second has a.</summary>
 [Trait(Speed.Trait, Speed.Medium)]
-public sealed class ShardToolTests : IAsyncLifetime, IDisposable
+public sealed class ShardToolTests : IAsyncLifetime
 {
     private readonly TemporaryFolder _folder = new();
     private readonly TestShard _first = new("shard1");
@@ -14,16 +14,18 @@ public sealed class ShardToolTests : IAsyncLifetime, IDisposable
 
     private string BackupUrl => Path.Combine(_folder.Path, "backups");
 
-    public Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _first.Nodes.Settings["BACKUP_URL"] = BackupUrl;
         _second.Nodes.Settings["BACKUP_URL"] = BackupUrl;
-        return TestShard.StartAllAsync(_first, _second);
+        await TestShard.StartAllAsync(_first, _second);
     }
 
-    public Task DisposeAsync() => Task.WhenAll(_first.DisposeAsync().AsTask(), _second.DisposeAsync().AsTask());
-
-    public void Dispose() => _folder.Dispose();
+    public async ValueTask DisposeAsync()
+    {
+        await Task.WhenAll(_first.DisposeAsync().AsTask(), _second.DisposeAsync().AsTask());
+        _folder.Dispose();
+    }
 
     [Fact]
     public async Task One_command_changes_all_shards_and_reports_those_that_differ()
@@ -72,7 +74,9 @@ public sealed class ShardToolTests : IAsyncLifetime, IDisposable
         Assert.Equal("$5 first", await first.Primary.ExecuteAsync("GET b"));
         Assert.Equal("$6 second", await second.Primary.ExecuteAsync("GET a"));
         var tooFew = await KvStoreCli.RunAsync(
-            ["backup", "restore", "--url", $"{BackupUrl}/shard1", "--data", data], new() { ["SHARDS"] = "shard1=a:1" });
+            ["backup", "restore", "--url", $"{BackupUrl}/shard1", "--data", data],
+            new() { ["SHARDS"] = "shard1=a:1" },
+            TestRun.Token);
         tooFew.AssertError(1, "The backups are of the shards shard1, shard2");
         await _second.Nodes.StopAllAsync();
         Directory.Delete(Path.Combine(BackupUrl, "shard2"), recursive: true);

@@ -224,7 +224,7 @@ public sealed class ShardedClusterTests(ThreeShards shards) : IClassFixture<Thre
 
         Assert.Equal(["0-5460", "5461-10922", "10923-16383"], info!.Shards.Select(shard => shard.Slots));
         Assert.Equal((15495, "shard3"), (info.KeySlot, info.KeyShard));
-        var metrics = await First.Nodes.Client.GetStringAsync("/metrics");
+        var metrics = await First.Nodes.Client.GetStringAsync("/metrics", TestRun.Token);
         Assert.Matches(@"\nkvstore_shard_slots\{.*kvstore_shard=""shard1"".*\} 5461\b", metrics);
     }
 
@@ -234,7 +234,7 @@ public sealed class ShardedClusterTests(ThreeShards shards) : IClassFixture<Thre
         var token = (await Third.Primary.Client.PutKeyAsync("{a}watch", "v")).AssertOk().GetString("token");
 
         using var own = await Third.Primary.Client.GetAsync(
-            $"/watch?after={token}", HttpCompletionOption.ResponseHeadersRead);
+            $"/watch?after={token}", HttpCompletionOption.ResponseHeadersRead, TestRun.Token);
         var other = await First.Primary.Client.FetchAsync($"/watch?after={token}");
 
         Assert.Equal(HttpStatusCode.OK, own.StatusCode);

@@ -77,7 +77,7 @@ public sealed class SlotMoveClientTests : SlotMoveTestBase
         Assert.Equal(["$5 later"], await RunAsync(Target, "GET a"));
         Assert.EndsWith("@shard1\"", first.Headers.ETag!.Tag);
         Assert.EndsWith("@shard2\"", repeated.Headers.ETag!.Tag);
-        using var current = await Target.Primary.Client.GetAsync("/keys/a");
+        using var current = await Target.Primary.Client.GetAsync("/keys/a", TestRun.Token);
         Assert.NotEqual(current.Headers.ETag, repeated.Headers.ETag);
 
         static async Task<HttpResponseMessage> PostAsync(TestShard shard)
@@ -96,7 +96,7 @@ public sealed class SlotMoveClientTests : SlotMoveTestBase
         var adding = await AddUntilAsync(response => response.IsHandedOver);
 
         Assert.Equal(Moved, await Source.Primary.ExecuteAsync("INCR a"));
-        (await Source.RunToolAsync("shard cancel")).AssertError(1, "cannot go back");
+        (await Source.RunToolAsync("shard cancel", TestRun.Token)).AssertError(1, "cannot go back");
         var held = Target.Primary.ExecuteAsync("INCR a");
         await Target.WaitForAsync("INFO clients", "blocked_clients:1");
         await ResumeAsync(adding);
@@ -153,7 +153,7 @@ public sealed class SlotMoveClientTests : SlotMoveTestBase
         await using var third = new TestShard("shard3");
         await third.StartAsync(Source, Target, third);
         StopsAt = response => response.IsHandedOver;
-        var adding = Source.RunToolAsync($"shard add {Target.Url} {third.Url}");
+        var adding = Source.RunToolAsync($"shard add {Target.Url} {third.Url}", TestRun.Token);
         await Task.WhenAny(adding, Stopped.Task);
         var slots = Source.Nodes.Leader.Services.GetRequiredService<ShardRouter>().Map!.Move!.Slots;
         var key = "acd".First(key => slots.Contains(HashSlot.Of([(byte)key])));
@@ -169,7 +169,7 @@ public sealed class SlotMoveClientTests : SlotMoveTestBase
         await using var third = new TestShard("shard3");
         await third.StartAsync(Source, Target, third);
         StopsAt = response => response is { SnapshotId: 0, Rows: not null };
-        var adding = Source.RunToolAsync($"shard add {Target.Url} {third.Url}");
+        var adding = Source.RunToolAsync($"shard add {Target.Url} {third.Url}", TestRun.Token);
         await Task.WhenAny(adding, Stopped.Task);
         await RunAsync(Source, "FLUSHALL");
         var announced = new ConcurrentQueue<MovePhase?>();
@@ -193,11 +193,12 @@ public sealed class SlotMoveClientTests : SlotMoveTestBase
         builder.WebHost.UseKestrelCore().UseUrls("http://127.0.0.1:0");
         await using var website = builder.Build();
         website.Run(context => context.Response.WriteAsync("<html></html>"));
-        await website.StartAsync();
+        await website.StartAsync(TestRun.Token);
 
         foreach (var address in new[] { new Uri(website.Urls.Single()).Authority, Target.RedisAddress })
         {
-            var result = await Source.RunToolAsync($"shard add http://{address}").WaitAsync(Eventually.Deadline);
+            var result = await Source.RunToolAsync($"shard add http://{address}", TestRun.Token)
+                .WaitAsync(Eventually.Deadline, TestRun.Token);
 
             result.AssertError(1, address);
             Assert.DoesNotContain("Waiting", result.Error, StringComparison.Ordinal);

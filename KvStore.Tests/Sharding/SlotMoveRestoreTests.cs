@@ -3,13 +3,17 @@ using KvStore.Tests.Cli;
 namespace KvStore.Tests.Sharding;
 
 [Trait(Speed.Trait, Speed.Medium)]
-public sealed class SlotMoveRestoreTests : SlotMoveTestBase, IDisposable
+public sealed class SlotMoveRestoreTests : SlotMoveTestBase
 {
     private readonly TemporaryFolder _folder = new();
 
     private string BackupUrl => Path.Combine(_folder.Path, "backups");
 
-    public void Dispose() => _folder.Dispose();
+    public override async ValueTask DisposeAsync()
+    {
+        await base.DisposeAsync();
+        _folder.Dispose();
+    }
 
     [Theory]
     [InlineData(false, false, "$1 1")]
@@ -46,7 +50,7 @@ public sealed class SlotMoveRestoreTests : SlotMoveTestBase, IDisposable
         Target.Nodes.Settings["BACKUP_URL"] = BackupUrl;
         await Task.WhenAll(Source.RestartAsync(Source), Target.RestartAsync(Source, Target));
         await RunAsync(Source, "RPUSH a 1");
-        await Source.RunToolAsync("backup create");
+        await Source.RunToolAsync("backup create", TestRun.Token);
         var index = (await Source.Primary.GetStatusAsync()).GetInt64("commit_index");
         (await AddAsync()).AssertSuccess();
         var data = Path.Combine(_folder.Path, "restored");
@@ -59,7 +63,8 @@ public sealed class SlotMoveRestoreTests : SlotMoveTestBase, IDisposable
         Assert.Equal([":1"], await RunAsync(target, "LLEN a"));
 
         await RunAsync(Target, "DEL a");
-        (await Source.RunToolAsync($"backup restore-keys --url {BackupUrl}/shard1 --index {index} --match a"))
+        (await Source.RunToolAsync(
+            $"backup restore-keys --url {BackupUrl}/shard1 --index {index} --match a", TestRun.Token))
             .AssertSuccess();
         Assert.Equal([":1"], await RunAsync(Target, "LLEN a"));
     }
@@ -87,11 +92,12 @@ public sealed class SlotMoveRestoreTests : SlotMoveTestBase, IDisposable
         (await AddAsync()).AssertSuccess();
         await Task.WhenAll(restored.StartAsync(restored), Target.RestartAsync(restored, Target));
         await restored.WaitForProblemAsync("SHARDS names no other shard");
-        (await Target.RunToolAsync("shard recover shard1 --accept-data-loss")).AssertError(1, "none of the shards");
+        (await Target.RunToolAsync("shard recover shard1 --accept-data-loss", TestRun.Token))
+            .AssertError(1, "none of the shards");
         await restored.RestartAsync(restored, Target);
         await restored.WaitForProblemAsync("shard2 was added after the restored point");
 
-        (await restored.RunToolAsync("shard recover shard1 --accept-data-loss")).AssertSuccess();
+        (await restored.RunToolAsync("shard recover shard1 --accept-data-loss", TestRun.Token)).AssertSuccess();
 
         await restored.WaitForAsync("GET a", Moved);
     }
@@ -108,7 +114,7 @@ public sealed class SlotMoveRestoreTests : SlotMoveTestBase, IDisposable
         StopsAt = response => response.IsHandedOver;
         using var interrupt = new CancellationTokenSource();
         var adding = Source.RunToolAsync($"shard add {Target.Url}", interrupt.Token);
-        await Stopped.Task.WaitAsync(Eventually.Deadline);
+        await Stopped.Task.WaitAsync(Eventually.Deadline, TestRun.Token);
         await interrupt.CancelAsync();
         await adding;
         await Task.WhenAll(Source.Nodes.StopAllAsync(), Target.Nodes.StopAllAsync());
@@ -116,7 +122,8 @@ public sealed class SlotMoveRestoreTests : SlotMoveTestBase, IDisposable
         await Task.WhenAll(Source.RestartAsync(Source, Target), Target.RestartAsync(Source, Target));
         await lost.WaitForProblemAsync("has started without its data");
 
-        (await survivor.RunToolAsync($"shard recover {lost.Name} --accept-data-loss{option}")).AssertSuccess();
+        (await survivor.RunToolAsync($"shard recover {lost.Name} --accept-data-loss{option}", TestRun.Token))
+            .AssertSuccess();
 
         Assert.Equal(["$1 1"], await RunAsync(survivor, "GET a"));
     }

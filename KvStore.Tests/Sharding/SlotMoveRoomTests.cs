@@ -30,7 +30,8 @@ public sealed class SlotMoveRoomTests : SlotMoveTestBase
 
         foreach (var name in new[] { "shard3", "shard2" })
         {
-            var removing = first.RunToolAsync($"shard remove {name}").WaitAsync(Eventually.Deadline);
+            var removing =
+                first.RunToolAsync($"shard remove {name}", TestRun.Token).WaitAsync(Eventually.Deadline, TestRun.Token);
             using var client = await first.Primary.ConnectRedisAsync();
             for (var i = 0; !removing.IsCompleted; i++)
             {

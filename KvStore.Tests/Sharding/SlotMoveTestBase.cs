@@ -39,13 +39,17 @@ public abstract class SlotMoveTestBase : IAsyncLifetime
 
     private protected BackgroundPacer TargetPacer => field ??= new(_pacerTime);
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await TestShard.StartAllAsync(Source);
         await Target.StartAsync(Source, Target);
     }
 
-    public Task DisposeAsync() => Task.WhenAll(Source.DisposeAsync().AsTask(), Target.DisposeAsync().AsTask());
+    public virtual async ValueTask DisposeAsync()
+    {
+        await Task.WhenAll(Source.DisposeAsync().AsTask(), Target.DisposeAsync().AsTask());
+        GC.SuppressFinalize(this);
+    }
 
     private protected static async Task<string[]> RunAsync(TestShard shard, params string[] commands)
     {

@@ -61,7 +61,7 @@ public sealed class SlotMoveTests : SlotMoveTestBase
         Assert.Equal(expected, await RunAsync(Target, reads));
         Assert.Equal([":1", "$5 stays"], await RunAsync(Source, "DBSIZE", "GET b"));
         Assert.Equal(Moved, await Source.Primary.ExecuteAsync("GET a"));
-        (await Source.RunToolAsync("shard remove shard2")).AssertSuccess();
+        (await Source.RunToolAsync("shard remove shard2", TestRun.Token)).AssertSuccess();
         Assert.Equal(expected, await RunAsync(Source, reads));
         Assert.Equal(["+OK", ":0"], await RunAsync(Target, OperatorLogin, "DBSIZE"));
         Assert.DoesNotContain("\"name\":\"shard2\"", $"{await Source.Primary.GetJsonAsync("/shards")}");
@@ -97,17 +97,18 @@ public sealed class SlotMoveTests : SlotMoveTestBase
     {
         await RunAsync(Source, "RPUSH a 1");
         Assert.Matches(
-            @"shard1 +shard2 +8192-16383", (await Source.RunToolAsync($"shard add {Target.Url} --dry-run")).Output);
+            @"shard1 +shard2 +8192-16383",
+            (await Source.RunToolAsync($"shard add {Target.Url} --dry-run", TestRun.Token)).Output);
         var adding = await AddUntilAsync(response => response.Index > 0);
         await Target.WaitForAsync("INFO keyspace", "keys=1");
 
-        (await Source.RunToolAsync("shard cancel")).AssertSuccess();
+        (await Source.RunToolAsync("shard cancel", TestRun.Token)).AssertSuccess();
         Resumed.SetResult();
 
         Assert.Contains("An operator has canceled it.", (await adding).Error);
         await Target.WaitForAsync("DBSIZE", ":0");
         Assert.Equal([":2"], await RunAsync(Source, "RPUSH a 2"));
-        (await Source.RunToolAsync("shard rebalance")).AssertSuccess();
+        (await Source.RunToolAsync("shard rebalance", TestRun.Token)).AssertSuccess();
         Assert.Equal([":3"], await RunAsync(Target, "RPUSH a 3"));
     }
 
@@ -148,7 +149,7 @@ public sealed class SlotMoveTests : SlotMoveTestBase
         await RunAsync(Target, OperatorLogin, "ACL SETUSER intruder");
         (await AddAsync()).AssertSuccess();
         Assert.Equal(await RunAsync(Source, "ACL USERS"), await RunAsync(Target, "ACL USERS"));
-        (await Source.RunToolAsync("shard remove shard2")).AssertSuccess();
+        (await Source.RunToolAsync("shard remove shard2", TestRun.Token)).AssertSuccess();
         await RunAsync(Source, "ACL DELUSER old", "ACL SETUSER new");
 
         (await AddAsync()).AssertSuccess();
@@ -161,13 +162,14 @@ public sealed class SlotMoveTests : SlotMoveTestBase
     {
         await Source.Nodes.Leader.ExecuteAsync("SET a 1");
         StopsAt = response => response.Index > 0;
-        await Client.AddShardAsync(Source.Primary.Address, Target.Entry, default);
+        await Client.AddShardAsync(Source.Primary.Address, Target.Entry, TestRun.Token);
         await Target.WaitForAsync("CLUSTER INFO", "cluster_state:ok");
-        await Client.StartMoveAsync(Source.Primary.Address, "shard2", "15495", default);
-        await Stopped.Task.WaitAsync(Eventually.Deadline);
+        await Client.StartMoveAsync(Source.Primary.Address, "shard2", "15495", TestRun.Token);
+        await Stopped.Task.WaitAsync(Eventually.Deadline, TestRun.Token);
         await Target.Primary.DisposeAsync();
 
-        (await Source.RunToolAsync("shard remove shard2").WaitAsync(Eventually.Deadline)).AssertSuccess();
+        (await Source.RunToolAsync("shard remove shard2", TestRun.Token).WaitAsync(Eventually.Deadline, TestRun.Token))
+            .AssertSuccess();
 
         Assert.Equal([":2"], await RunAsync(Source, "INCR a"));
     }
@@ -242,10 +244,10 @@ public sealed class SlotMoveTests : SlotMoveTestBase
     {
         var adding = await AddUntilAsync(response => response.Index > 0);
         var found = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        var running = new ShardRebalancer(Client, Urls, []) { OnProgress = OnProgress }.RunAsync(default);
+        var running = new ShardRebalancer(Client, Urls, []) { OnProgress = OnProgress }.RunAsync(TestRun.Token);
         await Task.WhenAny(found.Task, running);
 
-        (await Source.RunToolAsync("shard cancel")).AssertSuccess();
+        (await Source.RunToolAsync("shard cancel", TestRun.Token)).AssertSuccess();
         Resumed.SetResult();
 
         Assert.Contains("was canceled", (await Assert.ThrowsAsync<NodeException>(() => running)).Message);
@@ -263,10 +265,10 @@ public sealed class SlotMoveTests : SlotMoveTestBase
         using var http = new HttpClient(link);
         var outage = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var rebalancer = new ShardRebalancer(CreateClient(http), Urls, []) { OnProgress = CutOffOnceMoving };
-        var running = rebalancer.RunAsync(default).WaitAsync(Eventually.Deadline);
+        var running = rebalancer.RunAsync(TestRun.Token).WaitAsync(Eventually.Deadline, TestRun.Token);
         await Task.WhenAny(outage.Task, running);
 
-        (await Source.RunToolAsync("shard cancel")).AssertSuccess();
+        (await Source.RunToolAsync("shard cancel", TestRun.Token)).AssertSuccess();
         Resumed.SetResult();
         Assert.Contains("was canceled", (await adding).Error);
         link.IsDown = false;
@@ -293,10 +295,10 @@ public sealed class SlotMoveTests : SlotMoveTestBase
         await using var third = new TestShard("shard3");
         await third.StartAsync(Source, Target, third);
         StopsAt = _ => true;
-        await Client.AddShardAsync(Source.Primary.Address, Target.Entry, default);
-        await Stopped.Task.WaitAsync(Eventually.Deadline);
+        await Client.AddShardAsync(Source.Primary.Address, Target.Entry, TestRun.Token);
+        await Stopped.Task.WaitAsync(Eventually.Deadline, TestRun.Token);
 
-        await Client.AddShardAsync(Source.Primary.Address, third.Entry, default);
+        await Client.AddShardAsync(Source.Primary.Address, third.Entry, TestRun.Token);
         Resumed.SetResult();
 
         await Target.WaitForAsync("GET a", $"-MOVED 15495 {Source.RedisAddress}");
@@ -323,13 +325,14 @@ public sealed class SlotMoveTests : SlotMoveTestBase
         await using var third = new TestShard("shard3");
         using var unready = new TcpListener(IPAddress.Loopback, new Uri(third.Url).Port);
         unready.Start();
-        var adding = Source.RunToolAsync($"shard add {third.Url}");
-        (await unready.AcceptSocketAsync().WaitAsync(Eventually.Deadline)).Close(timeout: 0);
+        var adding = Source.RunToolAsync($"shard add {third.Url}", TestRun.Token);
+        (await unready.AcceptSocketAsync(TestRun.Token).AsTask().WaitAsync(Eventually.Deadline, TestRun.Token))
+            .Close(timeout: 0);
         unready.Stop();
 
         await third.StartAsync(Source, third);
 
-        (await adding.WaitAsync(Eventually.Deadline)).AssertSuccess();
+        (await adding.WaitAsync(Eventually.Deadline, TestRun.Token)).AssertSuccess();
     }
 
     [Fact]

@@ -40,7 +40,7 @@ public sealed class StalledMoveTests : SlotMoveTestBase
 
         await WaitForStatusAsync(exitCode: 3, "kvstore shard cancel");
         await Target.Nodes.Leader.WaitForMetricAsync("kvstore_shard_move_waiting_seconds", null, 20);
-        (await Source.RunToolAsync("shard cancel")).AssertSuccess();
+        (await Source.RunToolAsync("shard cancel", TestRun.Token)).AssertSuccess();
         OnSending = _ => { };
         await adding;
         await WaitForStatusAsync(exitCode: 0, "healthy");

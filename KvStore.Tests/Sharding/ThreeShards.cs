@@ -8,7 +8,7 @@ public sealed class ThreeShards : IAsyncLifetime
 {
     public TestShard[] All { get; } = [new("shard1"), new("shard2", size: 3), new("shard3")];
 
-    public Task InitializeAsync() => TestShard.StartAllAsync(All);
+    public async ValueTask InitializeAsync() => await TestShard.StartAllAsync(All);
 
-    public Task DisposeAsync() => Task.WhenAll(All.Select(shard => shard.DisposeAsync().AsTask()));
+    public async ValueTask DisposeAsync() => await Task.WhenAll(All.Select(shard => shard.DisposeAsync().AsTask()));
 }

@@ -37,7 +37,7 @@ public sealed class LargeDataTests : IDisposable
 
         _engine.ObserveLoad(asked.TrySetResult);
 
-        await asked.Task.WaitAsync(WaitTimeout);
+        await asked.Task.WaitAsync(WaitTimeout, TestRun.Token);
     }
 
     [Fact]

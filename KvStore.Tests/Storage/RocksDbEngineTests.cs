@@ -98,7 +98,7 @@ public sealed class RocksDbEngineTests : IDisposable
         using var batch = engine.CreateSortedBatch(ColumnFamily.StateA, splitAt: 0);
         batch.Put(ColumnFamily.StateA, "key"u8, "value"u8);
 
-        Assert.Throws<StorageException>(() => new RocksDbEngine(_folder.Path).Dispose());
+        Assert.Throws<DatabaseLockedException>(() => new RocksDbEngine(_folder.Path).Dispose());
 
         engine.Commit(batch, sync: false);
         Assert.Equal("value"u8.ToArray(), engine.Get(ColumnFamily.StateA, "key"u8));

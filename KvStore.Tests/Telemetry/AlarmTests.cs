@@ -17,9 +17,9 @@ public sealed class AlarmTests : IAsyncLifetime
 
     private Alarms Alarms => Follower.Services.GetRequiredService<Alarms>();
 
-    public Task InitializeAsync() => _cluster.InitializeAsync();
+    public ValueTask InitializeAsync() => _cluster.InitializeAsync();
 
-    public Task DisposeAsync() => _cluster.DisposeAsync();
+    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
     [Fact]
     public async Task A_node_reports_an_alarm_until_it_is_cleared()
@@ -64,7 +64,7 @@ public sealed class AlarmTests : IAsyncLifetime
         await web.WaitForViewAsync("the alarm", view => view.Nodes[1].Status?.Alarms is [_]);
         using var browser = new HttpClient { BaseAddress = web.Address };
 
-        var page = await browser.GetStringAsync($"/login?t={TestWebApp.Token}");
+        var page = await browser.GetStringAsync($"/login?t={TestWebApp.Token}", TestRun.Token);
 
         Assert.Contains("Disk full", page, StringComparison.Ordinal);
         Assert.Contains("Free &lt;some&gt; space.", page, StringComparison.Ordinal);

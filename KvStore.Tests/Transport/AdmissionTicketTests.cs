@@ -176,7 +176,7 @@ public sealed class AdmissionTicketTests
         _time.Advance(MaxDelay / 2);
         Assert.False(login.IsCompleted);
         _time.Advance(MaxDelay / 2);
-        await login.WaitAsync(Eventually.Deadline);
+        await login.WaitAsync(Eventually.Deadline, TestRun.Token);
 
         // Two addresses can share a slot.
         Assert.Contains(Enumerable.Range(1, 9), i => Enter($"10.0.0.{i}").WaitForLoginAsync().IsCompleted);
@@ -194,10 +194,10 @@ public sealed class AdmissionTicketTests
         var second = ticket.WaitForLoginAsync("second");
 
         _time.Advance(MaxDelay);
-        await first.WaitAsync(Eventually.Deadline);
+        await first.WaitAsync(Eventually.Deadline, TestRun.Token);
         Assert.False(second.IsCompleted);
         _time.Advance(MaxDelay);
-        await second.WaitAsync(Eventually.Deadline);
+        await second.WaitAsync(Eventually.Deadline, TestRun.Token);
         Assert.True(ticket.WaitForLoginAsync("second").IsCompleted);
     }
 
@@ -210,7 +210,7 @@ public sealed class AdmissionTicketTests
 
         Assert.Equal(AdmissionState.Unauthenticated, connection.GetTicket().State);
         _time.Advance(TimeSpan.FromMinutes(1));
-        await serving.WaitAsync(Eventually.Deadline);
+        await serving.WaitAsync(Eventually.Deadline, TestRun.Token);
         Assert.Equal(AdmissionState.Closed, connection.GetTicket().State);
     }
 

@@ -27,14 +27,14 @@ public sealed class LayeredConnectionTests
         server.SetTurnBytes(256 << 10);
         var outer = new DefaultConnectionContext { Transport = new DuplexPipe(replies.Reader, requests.Writer) };
         await using var client = new SslStream(new ConnectionStream(outer), leaveInnerStreamOpen: true);
-        await client.AuthenticateAsClientAsync(authority.CreateClientOptions("127.0.0.1"));
+        await client.AuthenticateAsClientAsync(authority.CreateClientOptions("127.0.0.1"), TestRun.Token);
         var sent = new byte[1 << 20]; // 64 records.
         new Random(1).NextBytes(sent);
 
-        await client.WriteAsync(sent);
+        await client.WriteAsync(sent, TestRun.Token);
         await requests.Writer.CompleteAsync();
         using var received = new MemoryStream();
-        await server.Input.CopyToAsync(received);
+        await server.Input.CopyToAsync(received, TestRun.Token);
 
         Assert.Equal(sent, received.ToArray());
         Assert.InRange(((SocketReader)server.Input).TurnCount, 4, 16);

@@ -220,7 +220,7 @@ public sealed class MemoryBudgetTests
 
         Assert.True(client.IsEvicted);
         await waiting;
-    });
+    }, TestRun.Token);
 
     [Fact]
     public void Unread_output_holds_up_a_client_if_it_is_much_or_memory_is_scarce()

@@ -55,7 +55,7 @@ public sealed class PeerConnectionTests
         network.CheckConnections(wasProcessPaused: false, leaderId: null, unplannedTerm: 0);
         network.CheckConnections(wasProcessPaused: false, "follower1", unplannedTerm: 0);
 
-        Assert.Equal(aborts, (await pipe.Input.ReadAsync()).IsCanceled);
+        Assert.Equal(aborts, (await pipe.Input.ReadAsync(TestRun.Token)).IsCanceled);
     }
 
     /// <summary>A stream whose writes stay pending until the test completes them.</summary>

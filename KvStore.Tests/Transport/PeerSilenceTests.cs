@@ -22,12 +22,12 @@ public sealed class PeerSilenceTests
         MessageCodec.Write(new FitnessReport(1, 1, 2, IsVoter: true) { DiskWaitMs = 3_600_001 }, frame);
         time.Advance(TimeSpan.FromMilliseconds(3_600_001));
         connection.SendKeepAlive();
-        await pipe.Output.WriteAsync(frame.WrittenMemory);
-        await received.Task.WaitAsync(Eventually.Deadline);
+        await pipe.Output.WriteAsync(frame.WrittenMemory, TestRun.Token);
+        await received.Task.WaitAsync(Eventually.Deadline, TestRun.Token);
 
         connection.AbortIfSilentFor(TimeSpan.FromHours(1));
 
-        await reading.WaitAsync(Eventually.Deadline);
+        await reading.WaitAsync(Eventually.Deadline, TestRun.Token);
     }
 
     [Fact]
@@ -44,11 +44,11 @@ public sealed class PeerSilenceTests
         connection.AbortIfBeforeTerm(2); // The peer's term is not known yet.
         connection.Send(new TimeoutNow { Term = 1 });
         connection.SendBuffered();
-        await received.Task.WaitAsync(Eventually.Deadline);
+        await received.Task.WaitAsync(Eventually.Deadline, TestRun.Token);
 
         network.CheckConnections(wasProcessPaused: false, "follower1", unplannedTerm: 2);
 
-        await reading.WaitAsync(Eventually.Deadline);
+        await reading.WaitAsync(Eventually.Deadline, TestRun.Token);
     }
 
     [Fact]

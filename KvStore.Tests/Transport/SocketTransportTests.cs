@@ -7,7 +7,7 @@ using Microsoft.AspNetCore.Connections;
 namespace KvStore.Tests.Transport;
 
 /// <summary>Tests the server side of an epoll connection against a plain client socket.</summary>
-public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryPoolFactory<byte>
+public sealed class SocketTransportTests : IAsyncLifetime, IMemoryPoolFactory<byte>
 {
     private const int MaxUnsentBytes = 10_000;
 
@@ -15,7 +15,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
     private readonly Socket _client = new(SocketType.Stream, ProtocolType.Tcp) { ReceiveBufferSize = 10_000 };
     private ConnectionContext _connection = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         var transport = new SocketTransport(_threads, MaxUnsentBytes, this, UnlimitedMemory.CreateBudget());
         await using var listener = await transport.BindAsync(new IPEndPoint(IPAddress.Loopback, 0));
@@ -24,10 +24,9 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
         _connection = (await accepted)!;
     }
 
-    public async Task DisposeAsync() => await _connection.DisposeAsync();
-
-    public void Dispose()
+    public async ValueTask DisposeAsync()
     {
+        await _connection.DisposeAsync();
         _client.Dispose();
         _threads.Dispose();
     }

@@ -27,7 +27,7 @@ public sealed class TunnelHeartbeatTests
         {
             await time.EndIntervalAsync();
             await time.WaitForIntervalAsync();
-            await input.Writer.WriteAsync(Heartbeat);
+            await input.Writer.WriteAsync(Heartbeat, TestRun.Token);
             await Eventually.IsTrueAsync("the heartbeat", () => Task.FromResult(tunnel.HeartbeatCount == count));
         }
 
@@ -40,7 +40,7 @@ public sealed class TunnelHeartbeatTests
         await time.WaitForIntervalAsync();
         Assert.True(tunnel.IsOpen);
         await time.EndIntervalAsync();
-        await running.WaitAsync(Eventually.Deadline);
+        await running.WaitAsync(Eventually.Deadline, TestRun.Token);
     }
 
     private sealed class SteppedTime : TimeProvider

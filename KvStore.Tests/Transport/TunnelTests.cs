@@ -10,7 +10,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace KvStore.Tests.Transport;
 
 /// <summary>Tests the accepting side of a tunnel against an opening side, or against raw frames.</summary>
-public sealed class TunnelTests : IAsyncLifetime, IDisposable
+public sealed class TunnelTests : IAsyncLifetime
 {
     private const int MaxUnsentBytes = 10_000;
     private const int Window = TunnelStream.WindowBytes;
@@ -27,7 +27,7 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
     private Tunnel? _opener;
     private bool _rejectsStreams;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         using var listener = new TcpListener(IPAddress.Loopback, 0);
         listener.Start();
@@ -39,15 +39,11 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
         _accepting = new Tunnel(TunnelLink.FromAccepted(_connection), MaxUnsentBytes, OnOpened).RunAsync();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _connection.Abort();
         await Task.WhenAny(Task.WhenAll(_accepting, _opening)).WaitAsync(Deadline);
         await _connection.DisposeAsync();
-    }
-
-    public void Dispose()
-    {
         _client.Dispose();
         _threads.Dispose();
         _runtimeSockets.Dispose();
@@ -64,7 +60,7 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
             transfers.Add(TransferAsync(far, near, seed + 100));
         }
 
-        await Task.WhenAll(transfers).WaitAsync(Deadline);
+        await Task.WhenAll(transfers).WaitAsync(Deadline, TestRun.Token);
 
         static async Task TransferAsync(TunnelStream from, TunnelStream to, int seed)
         {
@@ -87,17 +83,17 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
     public async Task A_stream_that_is_not_read_holds_one_window_and_stalls_no_other()
     {
         var (stalled, stalledFar) = await OpenAsync();
-        var flush = stalled.Output.WriteAsync(new byte[10 * Window]).AsTask();
+        var flush = stalled.Output.WriteAsync(new byte[10 * Window], TestRun.Token).AsTask();
         var (near, far) = await OpenAsync();
 
-        await near.Output.WriteAsync(new byte[1]);
+        await near.Output.WriteAsync(new byte[1], TestRun.Token);
         await near.DisposeAsync();
 
         Assert.Single(await ReadToEndAsync(far));
         Assert.Equal(Window, stalled.SentBytes);
         Assert.False(flush.IsCompleted);
         var reading = ReadToEndAsync(stalledFar);
-        await flush.WaitAsync(Deadline);
+        await flush.WaitAsync(Deadline, TestRun.Token);
         await stalled.DisposeAsync();
         Assert.Equal(10 * Window, (await reading).Length);
     }
@@ -110,7 +106,7 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
         await near.ShutdownSendAsync();
 
         await Assert.ThrowsAsync<TaskCanceledException>(() => Task.Delay(Deadline, far.ConnectionClosed));
-        await far.Output.WriteAsync(new byte[1]);
+        await far.Output.WriteAsync(new byte[1], TestRun.Token);
         await far.DisposeAsync();
         Assert.Single(await ReadToEndAsync(near));
     }
@@ -121,13 +117,13 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
     public async Task An_abort_or_a_broken_tunnel_ends_the_reads_and_flushes_of_both_sides(bool breaksTunnel)
     {
         var (near, far) = await OpenAsync();
-        var nearFlush = near.Output.WriteAsync(new byte[2 * Window]).AsTask();
-        var farFlush = far.Output.WriteAsync(new byte[2 * Window]).AsTask();
+        var nearFlush = near.Output.WriteAsync(new byte[2 * Window], TestRun.Token).AsTask();
+        var farFlush = far.Output.WriteAsync(new byte[2 * Window], TestRun.Token).AsTask();
 
         (breaksTunnel ? _connection.Abort : (Action)far.Abort)();
 
-        Assert.True((await nearFlush.WaitAsync(Deadline)).IsCompleted);
-        Assert.True((await farFlush.WaitAsync(Deadline)).IsCompleted);
+        Assert.True((await nearFlush.WaitAsync(Deadline, TestRun.Token)).IsCompleted);
+        Assert.True((await farFlush.WaitAsync(Deadline, TestRun.Token)).IsCompleted);
         Assert.InRange((await ReadToEndAsync(near)).Length, 0, Window);
         Assert.InRange((await ReadToEndAsync(far)).Length, 0, Window);
         Assert.Equal(!breaksTunnel, _opener!.IsOpen);
@@ -141,10 +137,10 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
         _opener!.Drain();
 
         Assert.Throws<IOException>(() => _opener.Open());
-        await far.Output.WriteAsync(new byte[1]);
+        await far.Output.WriteAsync(new byte[1], TestRun.Token);
         await far.DisposeAsync();
         Assert.Single(await ReadToEndAsync(near));
-        await Task.WhenAll(_opening, _accepting).WaitAsync(Deadline);
+        await Task.WhenAll(_opening, _accepting).WaitAsync(Deadline, TestRun.Token);
     }
 
     [Theory]
@@ -158,8 +154,8 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
     {
         await SendAsync([.. Frame(TunnelFrame.Open), .. Frame((TunnelFrame)kind, count)]);
 
-        await Assert.ThrowsAsync<InvalidDataException>(() => _accepting.WaitAsync(Deadline));
-        Assert.Empty(await ReadToEndAsync(await _accepted.Reader.ReadAsync()));
+        await Assert.ThrowsAsync<InvalidDataException>(() => _accepting.WaitAsync(Deadline, TestRun.Token));
+        Assert.Empty(await ReadToEndAsync(await _accepted.Reader.ReadAsync(TestRun.Token)));
     }
 
     [Fact]
@@ -170,13 +166,14 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
         var upload = tunnel.Open();
         var request = tunnel.Open();
 
-        await upload.Output.WriteAsync(new byte[Window]);
+        await upload.Output.WriteAsync(new byte[Window], TestRun.Token);
         for (var i = 0; i < 10; i++)
         {
-            await tunnel.Open().Output.WriteAsync(new byte[16 << 10]); // The first piece of another upload.
+            // The first piece of another upload.
+            await tunnel.Open().Output.WriteAsync(new byte[16 << 10], TestRun.Token);
         }
 
-        await request.Output.WriteAsync(new byte[100]);
+        await request.Output.WriteAsync(new byte[100], TestRun.Token);
 
         Assert.InRange(upload.SentBytes, Window / 2, Window - 1); // The batch is full.
         Assert.Equal(100, request.SentBytes);
@@ -188,7 +185,7 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
         await SendAsync([.. Frame(TunnelFrame.Open), .. Frame(TunnelFrame.Data, Window), .. new byte[Window]]);
         await SendAsync([.. Frame(TunnelFrame.Data, 1), 0]);
 
-        await Assert.ThrowsAsync<InvalidDataException>(() => _accepting.WaitAsync(Deadline));
+        await Assert.ThrowsAsync<InvalidDataException>(() => _accepting.WaitAsync(Deadline, TestRun.Token));
     }
 
     [Fact]
@@ -197,7 +194,7 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
         await SendAsync([.. Frame(TunnelFrame.Open), .. Frame(TunnelFrame.End), .. Frame(TunnelFrame.Data, 1), 0]);
         _client.Shutdown(SocketShutdown.Send);
 
-        await Assert.ThrowsAsync<InvalidDataException>(() => _accepting.WaitAsync(Deadline));
+        await Assert.ThrowsAsync<InvalidDataException>(() => _accepting.WaitAsync(Deadline, TestRun.Token));
     }
 
     [Fact]
@@ -213,7 +210,7 @@ public sealed class TunnelTests : IAsyncLifetime, IDisposable
             await Task.WhenAny(SendAsync(flood), _accepting);
         }
 
-        await Assert.ThrowsAsync<InvalidDataException>(() => _accepting.WaitAsync(Deadline));
+        await Assert.ThrowsAsync<InvalidDataException>(() => _accepting.WaitAsync(Deadline, TestRun.Token));
     }
 
     private static byte[] Frame(TunnelFrame kind, int count = 0)

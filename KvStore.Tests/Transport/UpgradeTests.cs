@@ -19,13 +19,14 @@ public sealed class UpgradeTests
         });
         var pipe = TcpStreams.PrepareUpgrade(stream)!;
         using var request = new HttpRequestMessage(HttpMethod.Get, "http://peer/replicate");
-        await incoming.Writer.WriteAsync("HTTP/1.1 101 OK\r\nUpgrade: raft\r\n\r\nfirst\nmessage"u8.ToArray());
+        await incoming.Writer.WriteAsync(
+            "HTTP/1.1 101 OK\r\nUpgrade: raft\r\n\r\nfirst\nmessage"u8.ToArray(), TestRun.Token);
         await incoming.Writer.CompleteAsync();
 
         using var response = await NodeHttpClient.SendAsync(request, stream, CancellationToken.None);
 
         Assert.Equal(HttpStatusCode.SwitchingProtocols, response.StatusCode);
-        Assert.Equal("first\nmessage"u8.ToArray(), (await pipe.Input.ReadAsync()).Buffer.ToArray());
+        Assert.Equal("first\nmessage"u8.ToArray(), (await pipe.Input.ReadAsync(TestRun.Token)).Buffer.ToArray());
     }
 
     private sealed record DuplexPipe(PipeReader Input, PipeWriter Output) : IDuplexPipe;

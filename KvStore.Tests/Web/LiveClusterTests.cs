@@ -12,24 +12,24 @@ public sealed class LiveClusterTests(LiveClusterTests.Fixture fixture)
 
     private Uri LeaderUrl => new(_cluster.Leader.Url);
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await _cluster.SetQuorumAsync(2);
         await _cluster.SetLagAsync(0, 0);
         await _web.WaitForHealthyClusterAsync();
     }
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Fact]
     public async Task The_latest_write_and_its_timeline_agree_on_the_quorum()
     {
-        var write = await _web.NodeClient.WriteAsync(LeaderUrl, new("a", "1"), traceId: null, default);
+        var write = await _web.NodeClient.WriteAsync(LeaderUrl, new("a", "1"), traceId: null, TestRun.Token);
 
         var view = await _web.WaitForViewAsync(
             "the write", view => view.Leader?.Writes?.Last?.Version == write.Version);
         var latest = view.Leader!.Writes!.Last!;
-        var status = await _web.NodeClient.GetWriteStatusAsync(LeaderUrl, latest.Version, term: null, default);
+        var status = await _web.NodeClient.GetWriteStatusAsync(LeaderUrl, latest.Version, term: null, TestRun.Token);
         Assert.Equal(("a", 2), (status.Key, status.WriteQuorum));
         Assert.InRange(latest.ConfirmedBy.Count, 2, 3);
         Assert.Equal(latest.ConfirmedBy[1].Follower, new WriteTimeline(status).QuorumFollower!.Follower);
@@ -60,7 +60,7 @@ public sealed class LiveClusterTests(LiveClusterTests.Fixture fixture)
         {
             var probe = new WriteReadProbe(_web.NodeClient, await _web.WaitForHealthyClusterAsync(), key, "v");
 
-            await probe.RunAsync(() => { }, default);
+            await probe.RunAsync(() => { }, TestRun.Token);
 
             Assert.Equal(key, probe.GetRead(probe.Nodes[0], ReadConsistency.Local)!.Found?.Key);
         }
@@ -72,7 +72,7 @@ public sealed class LiveClusterTests(LiveClusterTests.Fixture fixture)
         await _cluster.Leader.ExecuteAsync("HSET user name Ada");
         var probe = new WriteReadProbe(_web.NodeClient, await _web.WaitForHealthyClusterAsync(), "user", value: null);
 
-        await probe.RunAsync(() => { }, default);
+        await probe.RunAsync(() => { }, TestRun.Token);
 
         Assert.Equal("hash", probe.GetRead(probe.Nodes[0], ReadConsistency.Local)!.Found?.Type);
     }
@@ -81,18 +81,18 @@ public sealed class LiveClusterTests(LiveClusterTests.Fixture fixture)
     public async Task Settings_reach_the_leader_and_rejected_requests_have_readable_messages()
     {
         var client = _web.NodeClient;
-        await client.SetWriteQuorumAsync(LeaderUrl, 3, default);
-        await client.SetLagAsync(LeaderUrl, new(MinDelayMs: 5, MaxDelayMs: 20), default);
+        await client.SetWriteQuorumAsync(LeaderUrl, 3, TestRun.Token);
+        await client.SetLagAsync(LeaderUrl, new(MinDelayMs: 5, MaxDelayMs: 20), TestRun.Token);
         await _web.WaitForViewAsync(
             "the new settings", view => view.Leader?.Writes is { WriteQuorum: 3, MinDelayMs: 5, MaxDelayMs: 20 });
 
         var invalidQuorum = await Assert.ThrowsAsync<NodeException>(
-            () => client.SetWriteQuorumAsync(LeaderUrl, 4, default));
+            () => client.SetWriteQuorumAsync(LeaderUrl, 4, TestRun.Token));
         Assert.Equal("Quorum must be between 1 and 3", invalidQuorum.Message);
 
         await using var misconfigured = await TestWebApp.StartAsync(_cluster, secret: "the wrong secret");
         var unauthorized = await Assert.ThrowsAsync<NodeException>(
-            () => misconfigured.NodeClient.IsolateAsync(LeaderUrl, seconds: 1, default));
+            () => misconfigured.NodeClient.IsolateAsync(LeaderUrl, seconds: 1, TestRun.Token));
         Assert.Contains("CLUSTER_SECRET", unauthorized.Message, StringComparison.Ordinal);
     }
 
@@ -103,13 +103,13 @@ public sealed class LiveClusterTests(LiveClusterTests.Fixture fixture)
 
         internal TestWebApp Web { get; private set; } = null!;
 
-        public async Task InitializeAsync()
+        public async ValueTask InitializeAsync()
         {
             await Cluster.InitializeAsync();
             Web = await TestWebApp.StartAsync(Cluster);
         }
 
-        public async Task DisposeAsync()
+        public async ValueTask DisposeAsync()
         {
             await (Web?.DisposeAsync() ?? ValueTask.CompletedTask);
             await Cluster.DisposeAsync();

@@ -27,7 +27,7 @@ public sealed class LoginTests(LoginTests.Fixture fixture) : IClassFixture<Login
         Assert.Equal(HttpStatusCode.Unauthorized, response.StatusCode);
         response.Headers.TryGetValues("Set-Cookie", out var cookies);
         Assert.All(cookies ?? [], deletion => Assert.StartsWith("kvstore-web=;", deletion, StringComparison.Ordinal));
-        var page = await response.Content.ReadAsStringAsync();
+        var page = await response.Content.ReadAsStringAsync(TestRun.Token);
         Assert.Contains("Open the login link", page, StringComparison.Ordinal);
         var hasToken = path.Contains("t=", StringComparison.Ordinal);
         Assert.Equal(hasToken, page.Contains("The token is not valid", StringComparison.Ordinal));
@@ -106,8 +106,8 @@ public sealed class LoginTests(LoginTests.Fixture fixture) : IClassFixture<Login
     {
         internal TestWebApp Web { get; private set; } = null!;
 
-        public async Task InitializeAsync() => Web = await TestWebApp.StartAsync();
+        public async ValueTask InitializeAsync() => Web = await TestWebApp.StartAsync();
 
-        public async Task DisposeAsync() => await (Web?.DisposeAsync() ?? ValueTask.CompletedTask);
+        public async ValueTask DisposeAsync() => await (Web?.DisposeAsync() ?? ValueTask.CompletedTask);
     }
 }

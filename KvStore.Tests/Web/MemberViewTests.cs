@@ -26,9 +26,9 @@ public sealed class MemberViewTests
         Assert.Equal(1, view.Nodes[0].DisplayIndex);
 
         var probe = new WriteReadProbe(web.NodeClient, view, "k", "v");
-        await probe.RunAsync(() => { }, default);
+        await probe.RunAsync(() => { }, TestRun.Token);
         var write = await web.NodeClient.GetWriteStatusAsync(
-            view.Leader!.Address, probe.WriteResponse!.Version, term: null, default);
+            view.Leader!.Address, probe.WriteResponse!.Version, term: null, TestRun.Token);
         Assert.Contains("only voter", new WriteTimeline(write).Summary, StringComparison.Ordinal);
     }
 }

@@ -13,7 +13,7 @@ public sealed class ShardPageTests
         await TestShard.StartAllAsync(first, second);
         await using var web = await TestWebApp.StartAsync(first.Nodes);
         using var client = web.CreateClient();
-        using var login = await client.GetAsync($"/login?t={TestWebApp.Token}");
+        using var login = await client.GetAsync($"/login?t={TestWebApp.Token}", TestRun.Token);
         client.DefaultRequestHeaders.Add("Cookie", login.Headers.GetValues("Set-Cookie").Single().Split(';')[0]);
 
         await WaitForAsync("/?shard=shard2", "aria-label=\"follower2\" data-state=\"follower\"");

@@ -12,6 +12,7 @@ using Microsoft.Extensions.Logging;
 namespace KvStore.Tests.Web;
 
 /// <summary>Tests that the cluster page's token can be neither overheard, read in telemetry, nor guessed.</summary>
+[Collection(TracingTests.Name)]
 public sealed class TokenProtectionTests
 {
     [Fact]
@@ -26,7 +27,7 @@ public sealed class TokenProtectionTests
         using var client = web.CreateClient(root.CreateClientOptions("127.0.0.1"));
         client.DefaultRequestVersion = HttpVersion.Version20;
 
-        using var login = await client.GetAsync($"/login?t={web.LoginToken}");
+        using var login = await client.GetAsync($"/login?t={web.LoginToken}", TestRun.Token);
 
         Assert.Contains("; secure", login.Headers.GetValues("Set-Cookie").Single(), StringComparison.Ordinal);
         Assert.Equal(HttpVersion.Version11, login.Version); // HTTP/2 would allow many guesses at a time.
@@ -54,8 +55,8 @@ public sealed class TokenProtectionTests
         });
         using var client = web.CreateClient();
 
-        using var login = await client.GetAsync($"/login?t={web.LoginToken}");
-        using var later = await client.GetAsync("/favicon.svg");
+        using var login = await client.GetAsync($"/login?t={web.LoginToken}", TestRun.Token);
+        using var later = await client.GetAsync("/favicon.svg", TestRun.Token);
 
         await collector.WaitForAsync(
             () => collector.Logs.Any(log => Regex.IsMatch(log.Body, "Sending file.*favicon")),
@@ -83,7 +84,7 @@ public sealed class TokenProtectionTests
             return Regex.IsMatch(await client.GetStringAsync("/metrics"), @"delayed_logins_total(\{.*\})? [1-9]");
         });
 
-        using var login = await client.GetAsync($"/login?t={web.LoginToken}");
+        using var login = await client.GetAsync($"/login?t={web.LoginToken}", TestRun.Token);
         Assert.Equal(HttpStatusCode.Redirect, login.StatusCode);
     }
 

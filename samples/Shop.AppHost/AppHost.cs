@@ -5,7 +5,7 @@ var kvstore = builder.AddKvStore("kvstore");
 // Sessions and cached values are evicted when they outgrow 64 MiB. The visitor count, in database 0, never is.
 var cache = kvstore.AddDatabase("cache").WithEviction(maxMegabytes: 64);
 
-builder.AddProject<Projects.Shop>("shop")
+builder.AddDotnetProject("shop", "../Shop")
     .WithExternalHttpEndpoints()
     .WithReference(kvstore)
     .WithReference(cache)

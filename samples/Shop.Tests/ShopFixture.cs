@@ -7,7 +7,7 @@ public sealed class ShopFixture : IAsyncLifetime
 
     public ConnectionMultiplexer Redis { get; private set; } = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         using var timeout = new CancellationTokenSource(TimeSpan.FromMinutes(4));
         var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Shop_AppHost>();
@@ -23,7 +23,7 @@ public sealed class ShopFixture : IAsyncLifetime
     public Task ResetAsync() => Task.WhenAll(
         Redis.GetServers().Where(server => !server.IsReplica).Select(server => server.FlushAllDatabasesAsync()));
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         Redis?.Dispose();
         await App.DisposeAsync();

@@ -7,7 +7,7 @@ using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
 
 // Each test class starts a cluster.
-[assembly: CollectionBehavior(DisableTestParallelization = true)]
+[assembly: Xunit.v3.Parallelization(Mode = Xunit.Sdk.ParallelMode.None)]
 
 /// <summary>Runs the sample application against the packed KvStore.Hosting package.</summary>
 public sealed partial class ShopTests

@@ -1,9 +1,9 @@
 /// <summary>Each test starts with an empty store.</summary>
 public sealed class VisitorTests(ShopFixture shop) : IClassFixture<ShopFixture>, IAsyncLifetime
 {
-    public Task InitializeAsync() => shop.ResetAsync();
+    public async ValueTask InitializeAsync() => await shop.ResetAsync();
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Theory]
     [InlineData(1)]

@@ -1,5 +1,5 @@
 # The images of a published cluster. The build context is this package's tools folder, which contains the programs.
-FROM mcr.microsoft.com/dotnet/aspnet:10.0 AS programs
+FROM mcr.microsoft.com/dotnet/aspnet:11.0 AS programs
 
 # The architecture comes from uname, because only BuildKit sets TARGETARCH.
 COPY . /tools
@@ -7,7 +7,7 @@ RUN runtime=linux-$(uname -m | sed 's/x86_64/x64/; s/aarch64/arm64/'); \
     test -d /tools/$runtime || { echo "No programs for $runtime. Use a package from 'dotnet pack src/KvStore.Hosting'."; exit 1; }; \
     mv /tools/$runtime /app && chmod -R a+rX /app
 
-FROM mcr.microsoft.com/dotnet/aspnet:10.0 AS base
+FROM mcr.microsoft.com/dotnet/aspnet:11.0 AS base
 
 # A volume mounted at one of these paths inherits this owner.
 RUN mkdir /data /secret /backups /dashboard && chown $APP_UID:$APP_UID /data /secret /backups /dashboard

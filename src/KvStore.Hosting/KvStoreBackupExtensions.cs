@@ -33,8 +33,9 @@ public static class KvStoreBackupExtensions
     /// <summary>Enables backups to a location that is chosen when the application is started or deployed.</summary>
     /// <param name="cluster">The cluster.</param>
     /// <param name="url">
-    /// A parameter whose value is <c>s3://bucket/prefix</c>, a directory relative to the AppHost's directory, or empty
-    /// for no backups. In a published cluster, <c>/backups</c> is a volume that all nodes share.
+    /// A parameter whose value is <c>s3://bucket/prefix</c>, or a directory relative to the AppHost's directory. An
+    /// optional parameter without a value means no backups. In a published cluster, <c>/backups</c> is a volume that
+    /// all nodes share.
     /// </param>
     [AspireExportIgnore(Reason = "Other languages call the overload that takes a string or a parameter.")]
     public static IResourceBuilder<KvStoreResource> WithBackup(

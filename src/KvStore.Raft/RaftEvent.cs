@@ -1,7 +1,7 @@
 namespace KvStore.Raft;
 
 /// <summary>A protocol event that is of interest to the operator. The driver emits it as a log message.</summary>
-public abstract record RaftEvent
+public closed record RaftEvent
 {
     /// <summary>This node has become a candidate.</summary>
     public sealed record CampaignStarted(long Term) : RaftEvent;

@@ -22,11 +22,19 @@ public sealed class DataDirectory(
     private const long SetAsideMarginBytes = 256 << 20;
 
     private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan LockRetryInterval = TimeSpan.FromMilliseconds(500);
 
     private readonly string _databasePath = Path.Combine(path, DatabaseName);
     private readonly string _setAsidePath = Path.Combine(path, SetAsideName);
     private readonly string _markerPath = Path.Combine(path, "rebuilding");
     private Task _storeClosed = Task.CompletedTask;
+
+    /// <summary>How long <see cref="Open"/> waits for another process to close the database.</summary>
+    /// <remarks>After a restart, the node's previous process may still be shutting down.</remarks>
+    public TimeSpan LockTimeout { get; init; } = CloseTimeout;
+
+    /// <summary>Called when <see cref="Open"/> begins to wait for another process.</summary>
+    public Action<TimeSpan>? OnWaitingForLock { get; init; }
 
     /// <inheritdoc/>
     public bool IsRebuilding => File.Exists(_markerPath);
@@ -39,7 +47,7 @@ public sealed class DataDirectory(
         WaitUntilStoreIsClosed();
         try
         {
-            var store = NodeStore.Open(path, nodeId, cacheBytes, isDamaged, quotaBytes);
+            var store = OpenWhenUnlocked(isDamaged);
             _storeClosed = store.Closed;
             return store;
         }
@@ -120,6 +128,26 @@ public sealed class DataDirectory(
         catch (IOException)
         {
             return false;
+        }
+    }
+
+    private NodeStore OpenWhenUnlocked(bool isDamaged)
+    {
+        for (var waited = TimeSpan.Zero; ; waited += LockRetryInterval)
+        {
+            try
+            {
+                return NodeStore.Open(path, nodeId, cacheBytes, isDamaged, quotaBytes);
+            }
+            catch (DatabaseLockedException) when (waited < LockTimeout)
+            {
+                if (waited == TimeSpan.Zero)
+                {
+                    OnWaitingForLock?.Invoke(LockTimeout);
+                }
+
+                Thread.Sleep(LockRetryInterval);
+            }
         }
     }
 

@@ -1,5 +1,5 @@
 # The cluster page's image. Build it from the repository root: docker build -f src/KvStore.Web/Dockerfile -t kvstore-web .
-FROM mcr.microsoft.com/dotnet/sdk:10.0 AS build
+FROM mcr.microsoft.com/dotnet/sdk:11.0 AS build
 WORKDIR /source
 
 # Restore in a separate layer, because dependencies change less often than the sources.
@@ -19,7 +19,7 @@ COPY src/KvStore.Web src/KvStore.Web
 RUN dotnet publish src/KvStore.Web --no-restore --configuration Release --use-current-runtime --self-contained false \
     -p:UseAppHost=false -p:RunAnalyzers=false --output /app
 
-FROM mcr.microsoft.com/dotnet/aspnet:10.0
+FROM mcr.microsoft.com/dotnet/aspnet:11.0
 
 # A volume mounted here inherits this directory's owner.
 RUN mkdir /secret /dashboard && chown $APP_UID:$APP_UID /secret /dashboard

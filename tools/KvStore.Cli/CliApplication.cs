@@ -41,7 +41,7 @@ internal static class CliApplication
         }
         catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
         {
-            await context.Error.WriteLineAsync("Interrupted.");
+            await context.Error.WriteLineAsync("Interrupted.", CancellationToken.None);
             return ExitCode.Interrupted;
         }
         catch (SettingsException e)

@@ -208,6 +208,6 @@ internal sealed class WriteEndpoints(
             WriteResult.SessionLost => SessionToken.SessionLost(session) with { Outcome = ApiProblem.RejectedOutcome },
             WriteResult.IdempotencyConflict => WriteProblems.Unprocessable(
                 $"The {ApiHeaders.IdempotencyKey} was already used for a different write. Use a new one."),
-            _ => throw new UnreachableException(),
+            WriteResult.Success => throw new UnreachableException(),
         };
 }

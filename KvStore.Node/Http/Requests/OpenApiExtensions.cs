@@ -15,10 +15,13 @@ namespace KvStore.Node.Http;
 internal static class OpenApiExtensions
 {
     /// <summary>Registers the services that generate <c>/openapi/v1.json</c>.</summary>
-    public static void AddOpenApiDocument(this IServiceCollection services) => services.AddOpenApi(options => options
-        .AddDocumentTransformer(DescribeApiAsync)
-        .AddOperationTransformer(AddErrorResponseAsync)
-        .AddSchemaTransformer(MakeNullablePropertiesOptionalAsync));
+    public static void AddOpenApiDocument(this IServiceCollection services) => services.AddOpenApi(options =>
+    {
+        options.OpenApiVersion = OpenApiSpecVersion.OpenApi3_1; // The API needs nothing of 3.2, which fewer tools read.
+        options.AddDocumentTransformer(DescribeApiAsync)
+            .AddOperationTransformer(AddErrorResponseAsync)
+            .AddSchemaTransformer(MakeNullablePropertiesOptionalAsync);
+    });
 
     /// <summary>Declares the key in the path, which <see cref="RequestRewriting"/> decodes.</summary>
     public static RouteHandlerBuilder WithKeyInPath(this RouteHandlerBuilder endpoint) =>
@@ -129,6 +132,6 @@ internal static class OpenApiExtensions
         return Task.CompletedTask;
     }
 
-    private static Dictionary<string, OpenApiMediaType> CreateContent(string mediaType, OpenApiSchema schema) =>
+    private static Dictionary<string, IOpenApiMediaType> CreateContent(string mediaType, OpenApiSchema schema) =>
         new() { [mediaType] = new OpenApiMediaType { Schema = schema } };
 }

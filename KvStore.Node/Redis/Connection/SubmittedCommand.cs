@@ -281,7 +281,9 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
             WriteResult.Rejected { IsOutOfSpace: true } rejected =>
                 Reply.Error($"OOM command not allowed when out of disk space. {rejected.Reason} Nothing was written."),
             WriteResult.Rejected rejected => Reply.Error($"TRYAGAIN {rejected.Reason} Nothing was written."),
-            _ => throw new UnreachableException(),
+
+            // Only HTTP has idempotency keys and session tokens.
+            WriteResult.IdempotencyConflict or WriteResult.SessionLost => throw new UnreachableException(),
         };
     }
 

@@ -1,12 +1,9 @@
-using System.Diagnostics.CodeAnalysis;
 using StackExchange.Redis;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Libraries;
 
 /// <summary>Runs the cluster clients of several libraries against three shards whose leaders are killed.</summary>
 [Collection(ExclusiveTests.Name)]
-[SuppressMessage("Design", "CA1001", Justification = "xunit calls DisposeAsync.")]
 public sealed class ClusterClientTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const int KillRounds = 10; // Each kills three leaders.
@@ -15,9 +12,9 @@ public sealed class ClusterClientTests(ITestOutputHelper output) : IAsyncLifetim
 
     private NodeEndpoint Seed => _shards.Primaries[1];
 
-    public Task InitializeAsync() => _shards.StartAsync(..);
+    public async ValueTask InitializeAsync() => await _shards.StartAsync(..);
 
-    public Task DisposeAsync() => _shards.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _shards.DisposeAsync();
 
     [Fact]
     public async Task Counters_on_all_shards_have_no_error_gap_or_closed_connection_through_30_kills()
@@ -87,13 +84,9 @@ public sealed class ClusterClientTests(ITestOutputHelper output) : IAsyncLifetim
 
         async Task<string> RunAsync(string program, string arguments)
         {
-            var start = new ProcessStartInfo(Prerequisites.FindProgram(program), $"-p {Seed.RedisPort} {arguments}");
-            start.RedirectStandardOutput = true;
-            using var process = Process.Start(start)!;
-            var text = await process.StandardOutput.ReadToEndAsync().WaitAsync(Eventually.Deadline);
-            await process.WaitForExitAsync();
-            Assert.True(process.ExitCode == 0, text);
-            return text.Trim();
+            var result = await ChildProcess.RunAsync(
+                Prerequisites.FindProgram(program), $"-p {Seed.RedisPort} {arguments}".Split(' '), Eventually.Deadline);
+            return result.EnsureSuccess().Output.Trim();
         }
     }
 }

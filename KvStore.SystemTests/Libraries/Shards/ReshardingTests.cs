@@ -1,15 +1,12 @@
 using System.Collections.Concurrent;
-using System.Diagnostics.CodeAnalysis;
 using KvStore.Client;
 using KvStore.SystemTests.Crash;
 using StackExchange.Redis;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Libraries;
 
 /// <summary>Goes from two shards to four to three, under all cluster clients, while leaders are killed.</summary>
 [Collection(ExclusiveTests.Name)]
-[SuppressMessage("Design", "CA1001", Justification = "xunit calls DisposeAsync.")]
 public sealed class ReshardingTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const int KeyCount = 16;
@@ -19,9 +16,9 @@ public sealed class ReshardingTests(ITestOutputHelper output) : IAsyncLifetime
     private readonly ConcurrentQueue<string> _phasesAtKills = [];
     private long _logicalClock;
 
-    public Task InitializeAsync() => _shards.StartAsync(..2);
+    public async ValueTask InitializeAsync() => await _shards.StartAsync(..2);
 
-    public Task DisposeAsync() => _shards.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _shards.DisposeAsync();
 
     [Fact]
     public async Task Every_increment_and_job_counts_once_and_the_history_is_linearizable()
@@ -64,7 +61,7 @@ public sealed class ReshardingTests(ITestOutputHelper output) : IAsyncLifetime
             key => Assert.Null(LinearizabilityChecker.FindViolation(key)));
         Assert.Equal(
             ballast, await Task.WhenAll(ballast.Select(async key => $"{await database.HashGetAsync(key, "field")}")));
-        Assert.Equal(0, (await _shards.CreateClient().GetShardAsync(_shards.Primaries[3].Address, default)).Keys);
+        Assert.Equal(0, (await _shards.CreateClient().GetShardAsync(_shards.Primaries[3].Address, TestRun.Token)).Keys);
 
         Task<string> RunAsync(string file, params string[] arguments) =>
             ExternalScript.RunToEndAsync(file, arguments, $"redis://{seed.RedisAddress}", TimeSpan.FromMinutes(10));

@@ -1,5 +1,4 @@
 using KvStore.Client;
-using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Libraries;
 

@@ -9,9 +9,9 @@ public sealed class AdminTests(SecuredCluster fixture) : IAsyncLifetime
 {
     private readonly TestCluster _cluster = fixture.Cluster;
 
-    public Task InitializeAsync() => fixture.ResetAsync();
+    public async ValueTask InitializeAsync() => await fixture.ResetAsync();
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Theory]
     [InlineData("/admin/replication/follower1/pause")]

@@ -41,7 +41,7 @@ public sealed class BackupEndpointTests : IDisposable
         using (var store = NodeStore.Open(restored.GetDataDirectory("leader"), nodeId: null))
         {
             using var target = new DirectoryTarget(_folder.Path);
-            var result = await new BackupRestorer(target, new RestorePoint(), store).RunAsync(default);
+            var result = await new BackupRestorer(target, new RestorePoint(), store).RunAsync(TestRun.Token);
             Assert.Equal(snapshotIndex, result.SnapshotIndex);
         }
 

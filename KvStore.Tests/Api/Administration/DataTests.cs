@@ -13,9 +13,9 @@ public sealed class DataTests(FlushableCluster cluster) : IAsyncLifetime
 
     private DataClient Client => new(new NodeClient(Leader.Client), database: 0);
 
-    public async Task InitializeAsync() => Assert.Equal("+OK", await Leader.ExecuteAsync("FLUSHALL"));
+    public async ValueTask InitializeAsync() => Assert.Equal("+OK", await Leader.ExecuteAsync("FLUSHALL"));
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Fact]
     public async Task Pages_list_every_key_once_whatever_its_bytes()
@@ -26,7 +26,7 @@ public sealed class DataTests(FlushableCluster cluster) : IAsyncLifetime
 
         for (var hasMore = true; hasMore;)
         {
-            var page = await Client.ListAsync(Leader.Address, [], keys.LastOrDefault()?.KeyBase64, default);
+            var page = await Client.ListAsync(Leader.Address, [], keys.LastOrDefault()?.KeyBase64, TestRun.Token);
             Assert.Equal([121, .. new long[15]], page.KeyCounts);
             keys.AddRange(page.Keys);
             hasMore = page.HasMore;
@@ -35,7 +35,7 @@ public sealed class DataTests(FlushableCluster cluster) : IAsyncLifetime
         Assert.Equal(121, keys.Count);
         Assert.Distinct(keys.Select(key => Convert.ToHexString(key.KeyBase64)));
         Assert.All(keys, key => Assert.True(key is { Type: "string", Size: 3, TtlMs: > 0 and <= 1_001_000 }));
-        Assert.Single((await Client.ListAsync(Leader.Address, [0xFF], after: null, default)).Keys);
+        Assert.Single((await Client.ListAsync(Leader.Address, [0xFF], after: null, TestRun.Token)).Keys);
     }
 
     [Theory]
@@ -52,7 +52,7 @@ public sealed class DataTests(FlushableCluster cluster) : IAsyncLifetime
 
         for (var cursor = "0"; cursor is not null;)
         {
-            var page = await Client.ReadAsync(Leader.Address, Key, cursor, limit: 50, default);
+            var page = await Client.ReadAsync(Leader.Address, Key, cursor, limit: 50, TestRun.Token);
             names.AddRange(page.Elements.Select(element => Encoding.UTF8.GetString(element.NameBase64)));
             cursor = page.Next;
         }
@@ -66,7 +66,7 @@ public sealed class DataTests(FlushableCluster cluster) : IAsyncLifetime
     {
         await Leader.ExecuteAsync("EVAL \"redis.call('HSET', 'k', 'f', string.rep('x', 1e6))\" 0");
 
-        var element = Assert.Single((await Client.ReadAsync(Leader.Address, Key, null, 50, default)).Elements);
+        var element = Assert.Single((await Client.ReadAsync(Leader.Address, Key, null, 50, TestRun.Token)).Elements);
 
         Assert.Equal((16 << 10, 1_000_000), (element.ValueBase64.Length, element.ValueBytes));
     }
@@ -91,7 +91,7 @@ public sealed class DataTests(FlushableCluster cluster) : IAsyncLifetime
     {
         await Leader.ExecuteAsync(setup);
 
-        await Client.EditAsync(Leader.Address, ParseEdit(edit), default);
+        await Client.EditAsync(Leader.Address, ParseEdit(edit), TestRun.Token);
 
         Assert.Equal(expected, await Leader.ExecuteAsync(check));
     }
@@ -104,11 +104,12 @@ public sealed class DataTests(FlushableCluster cluster) : IAsyncLifetime
     public async Task An_invalid_or_outdated_edit_writes_nothing(string edit, bool isOutdated, HttpStatusCode status)
     {
         await Leader.ExecuteAsync("ZADD k 1 a");
-        var seen = (await Client.ReadAsync(Leader.Address, Key, null, 1, default)).Key!;
+        var seen = (await Client.ReadAsync(Leader.Address, Key, null, 1, TestRun.Token)).Key!;
         await Leader.ExecuteAsync("ZADD k 2 a");
         var request = ParseEdit(edit) with { IfMatch = isOutdated ? seen.Etag : null };
 
-        var error = await Assert.ThrowsAsync<NodeException>(() => Client.EditAsync(Leader.Address, request, default));
+        var error =
+            await Assert.ThrowsAsync<NodeException>(() => Client.EditAsync(Leader.Address, request, TestRun.Token));
 
         Assert.Equal(status, error.StatusCode);
         Assert.Equal("$1 2", await Leader.ExecuteAsync("ZSCORE k a"));
@@ -121,14 +122,14 @@ public sealed class DataTests(FlushableCluster cluster) : IAsyncLifetime
     {
         await Leader.ExecuteAsync("SET other 1");
         await cluster.Nodes.GetLastIndexAsync(); // This publishes the commit index.
-        var page = await Client.ListAsync(Leader.Address, Key, after: null, default);
-        var change = Client.WaitForChangeAsync(Leader.Address, Key, page.Version, default);
+        var page = await Client.ListAsync(Leader.Address, Key, after: null, TestRun.Token);
+        var change = Client.WaitForChangeAsync(Leader.Address, Key, page.Version, TestRun.Token);
         await Leader.ExecuteAsync("SET other 2");
         Assert.False(change.IsCompleted);
 
         await Leader.ExecuteAsync(command);
 
-        await change.WaitAsync(Eventually.Deadline);
+        await change.WaitAsync(Eventually.Deadline, TestRun.Token);
     }
 
     // The operation, the type, the name and the value are separated by one space each.

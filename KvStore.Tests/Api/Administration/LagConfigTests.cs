@@ -110,8 +110,8 @@ public sealed class LagConfigTests(LagConfigTests.Fixture fixture) : IClassFixtu
     {
         public TestCluster Cluster { get; } = new() { Size = 2, Secret = Secret };
 
-        public Task InitializeAsync() => Cluster.InitializeAsync();
+        public ValueTask InitializeAsync() => Cluster.InitializeAsync();
 
-        public Task DisposeAsync() => Cluster.DisposeAsync();
+        public ValueTask DisposeAsync() => Cluster.DisposeAsync();
     }
 }

@@ -8,9 +8,9 @@ public sealed class QuorumConfigTests(SecuredCluster fixture) : IAsyncLifetime
 {
     private readonly HttpClient _client = fixture.Cluster.Client;
 
-    public Task InitializeAsync() => fixture.ResetAsync();
+    public async ValueTask InitializeAsync() => await fixture.ResetAsync();
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Fact]
     public async Task The_quorum_can_be_read()

@@ -14,7 +14,7 @@ public sealed class QuotaOverdraftTests : IAsyncLifetime
 
     private readonly Random _random = new(1);
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await _cluster.InitializeAsync();
         const string Fill = "redis.call('SET', i, 1) redis.call('RPUSH', 'list', i) redis.call('SADD', 'set', i) "
@@ -23,7 +23,7 @@ public sealed class QuotaOverdraftTests : IAsyncLifetime
         Assert.Equal("+OK", await _cluster.Leader.ExecuteAsync("XGROUP CREATE stream group 0"));
     }
 
-    public Task DisposeAsync() => _cluster.DisposeAsync();
+    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
     [Theory]
     [InlineData(AllowOom)]

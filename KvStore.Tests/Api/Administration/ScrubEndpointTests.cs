@@ -15,14 +15,14 @@ public sealed class ScrubEndpointTests : IAsyncLifetime
 
     private HttpClient Follower => _cluster.Followers[0].Client;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await _cluster.InitializeAsync();
         (await _cluster.Client.PutKeyAsync("key", "value")).AssertOk();
         await _cluster.WaitForConvergenceAsync();
     }
 
-    public Task DisposeAsync() => _cluster.DisposeAsync();
+    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
     [Fact]
     public async Task A_request_to_any_node_scrubs_all_and_is_remembered_after_a_restart()

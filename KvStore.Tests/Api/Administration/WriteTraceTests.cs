@@ -9,6 +9,7 @@ namespace KvStore.Tests.Api;
 /// The spans of a traced write. All nodes share this process, so each exporter also sends the other nodes' spans.
 /// </summary>
 [Trait(Speed.Trait, Speed.Medium)]
+[Collection(TracingTests.Name)]
 public sealed class WriteTraceTests : IAsyncLifetime
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
@@ -16,9 +17,9 @@ public sealed class WriteTraceTests : IAsyncLifetime
     private string _traceId = ActivityTraceId.CreateRandom().ToHexString();
     private OtlpReceiver _receiver = null!;
 
-    public async Task InitializeAsync() => _receiver = await OtlpReceiver.StartAsync();
+    public async ValueTask InitializeAsync() => _receiver = await OtlpReceiver.StartAsync();
 
-    public async Task DisposeAsync() => await _receiver.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _receiver.DisposeAsync();
 
     [Fact]
     public async Task A_trace_has_spans_for_the_quorum_wait_the_fsync_and_each_followers_append_and_lag()
@@ -74,7 +75,7 @@ public sealed class WriteTraceTests : IAsyncLifetime
         var wait = await WaitForSpanAsync("wait for fragments");
         Assert.Equal((await WaitForSpanAsync("SET")).SpanId, wait.ParentSpanId);
         Assert.Equal("fragments", wait.Attributes["kvstore.reason"]);
-        var metrics = await cluster.Client.GetStringAsync("/metrics");
+        var metrics = await cluster.Client.GetStringAsync("/metrics", TestRun.Token);
         Assert.Matches("""kvstore_write_waits_total{.*kvstore_reason="fragments".*} 1\b""", metrics);
         Assert.Matches("""kvstore_write_wait_time_seconds_total{.*kvstore_reason="quota".*} 0\s""", metrics);
     }

@@ -24,9 +24,18 @@ public sealed class BinaryValueTests(TestCluster cluster)
             Assert.Equal(JsonValueKind.Null, state.GetProperty("store").GetProperty("bytes").ValueKind);
             Assert.Equal(Base64, state.GetProperty("store_base64").GetString("bytes"));
         }
+    }
 
-        (await cluster.Client.DeleteKeyAsync("bytes")).AssertOk();
-        Assert.False((await cluster.Client.GetJsonAsync("/state")).HasProperty("store_base64"));
+    // Other tests leave binary values in the shared cluster.
+    [Fact]
+    public async Task The_state_has_no_store_base64_once_the_last_binary_value_is_deleted()
+    {
+        await using var own = await TestCluster.StartAsync(new() { Size = 1 });
+        (await own.Client.PostAsync("/keys", new { key = "bytes", value_base64 = Base64 })).AssertOk();
+
+        (await own.Client.DeleteKeyAsync("bytes")).AssertOk();
+
+        Assert.False((await own.Client.GetJsonAsync("/state")).HasProperty("store_base64"));
     }
 
     [Fact]

@@ -91,10 +91,10 @@ public sealed class CollectionTests(TestCluster cluster)
         using var redis = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await redis.ExecuteAsync($"RPUSH streamed {text}");
 
-        using var response = await cluster.Client.GetAsync("/keys/streamed");
+        using var response = await cluster.Client.GetAsync("/keys/streamed", TestRun.Token);
 
         Assert.True(response.Headers.TransferEncodingChunked);
-        var json = await response.Content.ReadAsStringAsync();
+        var json = await response.Content.ReadAsStringAsync(TestRun.Token);
         Assert.Contains($"\"value\":[\"{text}\"]", json, StringComparison.Ordinal);
         await redis.ExecuteAsync("DEL streamed");
     }

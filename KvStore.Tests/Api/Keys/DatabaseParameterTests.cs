@@ -14,16 +14,16 @@ public sealed class DatabaseParameterTests(FlushableCluster cluster) : IAsyncLif
 
     private HttpClient Client => cluster.Nodes.Client;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _redis = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await RunAsync("FLUSHALL");
     }
 
-    public Task DisposeAsync()
+    public ValueTask DisposeAsync()
     {
         _redis.Dispose();
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 
     [Fact]

@@ -98,7 +98,7 @@ public sealed class InvalidWriteTests(TestCluster cluster)
         using var request = new HttpRequestMessage(HttpMethod.Post, "/keys") { Content = content };
         request.Headers.Add("Origin", origin ?? cluster.Leader.Url);
 
-        using var response = await cluster.Client.SendAsync(request);
+        using var response = await cluster.Client.SendAsync(request, TestRun.Token);
 
         Assert.Equal(expected, response.StatusCode);
         (await cluster.Client.GetKeyAsync("bad")).AssertKeyNotFound();

@@ -132,8 +132,8 @@ public sealed class SessionTests(SessionTests.LaggingCluster fixture) : IClassFi
             Settings = new() { ["WRITE_QUORUM"] = "1", ["MAX_DELAY_MS"] = "600" },
         };
 
-        public Task InitializeAsync() => Cluster.InitializeAsync();
+        public ValueTask InitializeAsync() => Cluster.InitializeAsync();
 
-        public Task DisposeAsync() => Cluster.DisposeAsync();
+        public ValueTask DisposeAsync() => Cluster.DisposeAsync();
     }
 }

@@ -27,7 +27,7 @@ public sealed class StateStreamTests : IAsyncLifetime
             services.AddSingleton(provider => ActivatorUtilities.CreateInstance<StateStreamer>(provider, _time)),
     };
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await _cluster.InitializeAsync();
         foreach (var key in Keys)
@@ -36,7 +36,7 @@ public sealed class StateStreamTests : IAsyncLifetime
         }
     }
 
-    public Task DisposeAsync() => _cluster.DisposeAsync();
+    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
     [Fact]
     public async Task A_stream_is_unaffected_by_writes_that_happen_while_it_is_read()

@@ -53,7 +53,7 @@ internal sealed class Watcher(HttpResponseMessage response, SseParser<string> pa
     {
         Assert.True(await MoveNextAsync(), $"The stream ended before a '{expectedType}' event.");
         Assert.Equal(expectedType, _events.Current.EventType);
-        return JsonDocument.Parse(_events.Current.Data).RootElement;
+        return JsonElement.Parse(_events.Current.Data);
     }
 
     public async Task AssertEndOfStreamAsync()

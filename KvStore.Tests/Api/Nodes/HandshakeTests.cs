@@ -10,9 +10,9 @@ public sealed class HandshakeTests : IAsyncLifetime
 
     private readonly TestCluster _cluster = new() { Size = 2, Settings = { ["REDIS_PASSWORD"] = Password } };
 
-    public Task InitializeAsync() => _cluster.StartNodeAsync("follower1");
+    public async ValueTask InitializeAsync() => await _cluster.StartNodeAsync("follower1");
 
-    public Task DisposeAsync() => _cluster.DisposeAsync();
+    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
     [Theory]
     [InlineData("guess", 5, HttpStatusCode.Unauthorized, "have different secrets")]

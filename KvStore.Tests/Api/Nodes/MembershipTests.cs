@@ -125,7 +125,7 @@ public sealed class MembershipTests
         var reading = stranger.ReadAsync(CancellationToken.None);
 
         await cluster.StartNodeAsync("leader");
-        Assert.NotEmpty((await notice.Task.WaitAsync(Eventually.Deadline)).ClusterId);
+        Assert.NotEmpty((await notice.Task.WaitAsync(Eventually.Deadline, TestRun.Token)).ClusterId);
         stranger.Send(new ClusterNotice { ClusterId = "other" });
         stranger.SendBuffered();
 

@@ -56,7 +56,7 @@ public sealed class MovedNodeTests
         await cluster.StopNodeAsync("follower2");
         cluster.ChangeAddress("follower2"); // The others cannot dial it any more.
         var file = Path.Combine(cluster.GetDataDirectory("follower2"), PeerIpCache.FileName);
-        await File.WriteAllTextAsync(file, "leader=127.0.0.1");
+        await File.WriteAllTextAsync(file, "leader=127.0.0.1", TestRun.Token);
         var nodes = $"leader=http://leader.invalid:{cluster.Leader.Address.Port},"
             + $"follower1=http://follower1.invalid:{cluster["follower1"].Address.Port},"
             + $"follower2={cluster.GetUrl("follower2")}";
@@ -84,7 +84,7 @@ public sealed class MovedNodeTests
         using var stranger = new TcpListener(IPAddress.Loopback, port);
         stranger.Start();
         var file = Path.Combine(cluster.GetDataDirectory("follower1"), PeerIpCache.FileName);
-        await File.WriteAllTextAsync(file, "leader=127.0.0.1");
+        await File.WriteAllTextAsync(file, "leader=127.0.0.1", TestRun.Token);
         var nodes = $"leader=http://leader.invalid:{port},follower1={cluster.GetUrl("follower1")}";
 
         await cluster.StartNodeAsync("follower1", new() { ["NODES"] = nodes });

@@ -1,32 +1,70 @@
 using System.Net;
 using System.Net.Sockets;
-using System.Text.RegularExpressions;
+using KvStore.Storage;
 
 namespace KvStore.Tests.Api;
 
 /// <summary>Behaviour that needs a node in a process of its own: exit codes, fairness and process limits.</summary>
 [Trait(Speed.Trait, Speed.Medium)]
-public sealed partial class NodeProcessTests
+public sealed class NodeProcessTests
 {
     private const string AliveRequest = "GET /alive HTTP/1.1\r\nHost: a\r\n\r\n";
     private const string KeyRequest = "GET /keys/a HTTP/1.1\r\nHost: localhost\r\n\r\n";
     private const string PingRequest = "PING\r\n";
 
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
+    private static readonly string Dotnet = Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet";
 
-    [Fact]
-    public async Task A_port_in_use_makes_the_node_exit_with_a_message_and_no_stack_trace()
+    [Theory]
+    [InlineData("node", "KvStore.Node.dll")]
+    [InlineData("proxy", "KvStore.Node.dll", "proxy", "--READER_PORT=0")]
+    [InlineData("cluster page", "KvStore.Web.dll")]
+    public async Task A_port_in_use_makes_a_program_exit_with_a_message_and_no_stack_trace(
+        string role, params string[] command)
     {
         using var listener = new TcpListener(IPAddress.Loopback, 0);
         listener.Start();
-        await using var node = new NodeProcess(((IPEndPoint)listener.LocalEndpoint).Port);
+        using var folder = new TemporaryFolder();
+        var url = $"http://{listener.LocalEndpoint}";
+        string[] settings = ["--NODE_ID=leader", $"--NODES=leader={url}", "--REDIS_PORT=0", $"--urls={url}"];
 
-        await node.Process.WaitForExitAsync().WaitAsync(Timeout);
+        var result = await ChildProcess.RunAsync(
+            Dotnet, [.. command, .. settings, $"--DATA_DIR={folder.Path}"], Timeout, folder: AppContext.BaseDirectory);
 
-        Assert.Equal(1, node.Process.ExitCode);
-        var bindError = Regex.Escape($"Failed to bind to address {node.Url}: address already in use.");
-        Assert.Matches($@"^The node cannot start\.\s+{bindError}\s*$", await node.Error);
-        Assert.DoesNotMatch(StackFrame(), await node.Output);
+        Assert.Equal(1, result.ExitCode);
+        Assert.Equal(
+            $"The {role} cannot start.\nFailed to bind to address {url}: address already in use.\n", result.Error);
+        result.AssertNoStackTrace();
+    }
+
+    [Fact]
+    public async Task A_node_waits_until_the_previous_process_has_closed_the_database()
+    {
+        await using var previous = new NodeProcess(FreePort.Next(), FreePort.Next());
+        await WaitForResponseAsync(previous.RedisPort, "SET k v\r\n", "+OK");
+
+        await using var next = new NodeProcess(previous.HttpPort, previous.RedisPort, data: previous.DataDirectory);
+        await next.Log.WaitForAsync("is open in another process; waiting");
+        previous.Process.Kill();
+        await previous.Process.WaitForExitAsync(TestRun.Token);
+
+        await WaitForResponseAsync(next.RedisPort, "GET k\r\n", "$1\r\nv");
+    }
+
+    [Fact]
+    public async Task The_wait_for_a_database_that_stays_open_ends_with_an_error()
+    {
+        await using var node = new NodeProcess(FreePort.Next(), FreePort.Next());
+        await WaitForResponseAsync(node.RedisPort, "SET k v\r\n", "+OK");
+        var directory = new DataDirectory(node.DataDirectory, "leader", cacheBytes: 16 << 20, reservedBytes: null)
+        {
+            LockTimeout = TimeSpan.FromSeconds(1),
+        };
+
+        var error = Assert.Throws<DatabaseLockedException>(() => directory.Open(isDamaged: false));
+
+        Assert.Contains("Stop that process first", error.Message, StringComparison.Ordinal);
+        await WaitForResponseAsync(node.RedisPort, "INCR n\r\n", ":1");
     }
 
     [Fact]
@@ -184,41 +222,39 @@ public sealed partial class NodeProcessTests
         }
     }
 
-    [GeneratedRegex(@"\bat [\w.]+\(")]
-    private static partial Regex StackFrame();
-
     /// <summary>A node in a child process whose only peer never starts. Disposing it kills the process.</summary>
     private sealed class NodeProcess : IAsyncDisposable
     {
         private readonly DirectoryInfo _dataDirectory = Directory.CreateTempSubdirectory("kvstore-process-test-");
+        private readonly Task _reading;
 
         /// <param name="redisPort">The Redis port; 0 for any free port.</param>
         /// <param name="maxOpenFiles">The process's limit of open files; null to inherit it.</param>
-        public NodeProcess(int httpPort, int redisPort = 0, int? maxOpenFiles = null)
+        /// <param name="data">The data directory; null for one of its own.</param>
+        public NodeProcess(int httpPort, int redisPort = 0, int? maxOpenFiles = null, string? data = null)
         {
+            DataDirectory = data ?? _dataDirectory.FullName;
             HttpPort = httpPort;
             RedisPort = redisPort;
-            var dotnet = Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet";
             var assembly = Path.Combine(AppContext.BaseDirectory, "KvStore.Node.dll");
             var limitAndRun = $"ulimit -n {maxOpenFiles} && exec \"$0\" \"$1\"";
             var startInfo = maxOpenFiles is null
-                ? new ProcessStartInfo(dotnet, [assembly])
-                : new ProcessStartInfo("sh", ["-c", limitAndRun, dotnet, assembly]);
+                ? new ProcessStartInfo(Dotnet, [assembly])
+                : new ProcessStartInfo("sh", ["-c", limitAndRun, Dotnet, assembly]);
             startInfo.RedirectStandardOutput = true;
             startInfo.RedirectStandardError = true;
             startInfo.Environment["NODE_ID"] = "leader";
             startInfo.Environment["NODES"] = $"leader={Url}";
-            startInfo.Environment["DATA_DIR"] = _dataDirectory.FullName;
+            startInfo.Environment["DATA_DIR"] = DataDirectory;
             startInfo.Environment["ASPNETCORE_URLS"] = Url;
             startInfo.Environment["REDIS_PORT"] = $"{redisPort}";
             startInfo.Environment["OTEL_EXPORTER_OTLP_ENDPOINT"] = "";
 
             Process = Process.Start(startInfo)!;
-            Output = Process.StandardOutput.ReadToEndAsync();
-            Error = Process.StandardError.ReadToEndAsync();
+            _reading = ReadOutputAsync();
         }
 
-        public string DataDirectory => _dataDirectory.FullName;
+        public string DataDirectory { get; }
 
         public int HttpPort { get; }
 
@@ -228,19 +264,23 @@ public sealed partial class NodeProcessTests
 
         public Process Process { get; }
 
-        /// <summary>The complete standard output, available once the process has exited.</summary>
-        public Task<string> Output { get; }
-
-        /// <summary>The complete standard error, available once the process has exited.</summary>
-        public Task<string> Error { get; }
+        public ClusterLog Log { get; } = new();
 
         public async ValueTask DisposeAsync()
         {
             Process.Kill();
             await Process.WaitForExitAsync();
-            await Task.WhenAll(Output, Error);
+            await _reading;
             Process.Dispose();
             _dataDirectory.Delete(recursive: true);
+        }
+
+        private async Task ReadOutputAsync()
+        {
+            await foreach (var line in Process.ReadAllLinesAsync())
+            {
+                Log.Add(line.Content);
+            }
         }
     }
 }

@@ -24,6 +24,10 @@ public sealed class OpenApiTests(TestCluster cluster, OpenApiTests.Fixture fixtu
         Assert.Equal(methods, fixture.Document.GetProperty("paths").GetProperty(path).GetPropertyNames().Order());
 
     [Fact]
+    public void The_document_is_OpenAPI_3_1() =>
+        Assert.StartsWith("3.1.", fixture.Document.GetString("openapi"), StringComparison.Ordinal);
+
+    [Fact]
     public async Task The_key_in_the_path_is_declared_as_a_required_parameter()
     {
         JsonElement[] documents = [fixture.Document, await GetDocumentAsync(cluster.Followers[0])];
@@ -200,8 +204,8 @@ public sealed class OpenApiTests(TestCluster cluster, OpenApiTests.Fixture fixtu
     {
         public JsonElement Document { get; private set; }
 
-        public async Task InitializeAsync() => Document = await GetDocumentAsync(cluster.Leader);
+        public async ValueTask InitializeAsync() => Document = await GetDocumentAsync(cluster.Leader);
 
-        public Task DisposeAsync() => Task.CompletedTask;
+        public ValueTask DisposeAsync() => ValueTask.CompletedTask;
     }
 }

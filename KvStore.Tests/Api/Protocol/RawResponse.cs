@@ -7,7 +7,7 @@ namespace KvStore.Tests.Api;
 /// <param name="Head">The status line and the headers.</param>
 internal sealed record RawResponse(HttpStatusCode Status, string Head, string Body)
 {
-    public JsonElement Json => JsonDocument.Parse(Body).RootElement;
+    public JsonElement Json => JsonElement.Parse(Body);
 
     /// <summary>Asserts a successful read of the given key and value.</summary>
     public void AssertKeyValue(string key, string value)

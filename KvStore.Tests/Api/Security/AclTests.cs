@@ -11,7 +11,7 @@ public sealed class AclTests : IAsyncLifetime
 
     private readonly TestCluster _cluster = new() { Size = 2, Secret = Secret };
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await _cluster.InitializeAsync();
         using var redis = await ConnectRedisAsync();
@@ -19,7 +19,7 @@ public sealed class AclTests : IAsyncLifetime
         await redis.ExecuteAsync("HSET mine:3 f v");
     }
 
-    public Task DisposeAsync() => _cluster.DisposeAsync();
+    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
     [Fact]
     public async Task Key_patterns_apply_to_the_keys_of_every_database()
@@ -83,18 +83,19 @@ public sealed class AclTests : IAsyncLifetime
         await SetUserAsync("ana on >pw ~mine:* +@all");
         using var ana = CreateClient("ana:pw");
         using var response =
-            await ana.GetAsync(new Uri("/watch?from=1", UriKind.Relative), HttpCompletionOption.ResponseHeadersRead);
-        using var events = new StreamReader(await response.Content.ReadAsStreamAsync());
+            await ana.GetAsync(
+                new Uri("/watch?from=1", UriKind.Relative), HttpCompletionOption.ResponseHeadersRead, TestRun.Token);
+        using var events = new StreamReader(await response.Content.ReadAsStreamAsync(TestRun.Token));
         var received = "";
         while (!received.Contains("mine:3", StringComparison.Ordinal)) // The last key that InitializeAsync wrote.
         {
-            received += await events.ReadLineAsync() ?? throw new EndOfStreamException(received);
+            received += await events.ReadLineAsync(TestRun.Token) ?? throw new EndOfStreamException(received);
         }
 
         await SetUserAsync("ana off");
         (await _cluster.Client.PutKeyAsync("mine:late", "v")).AssertOk();
 
-        received += await events.ReadToEndAsync();
+        received += await events.ReadToEndAsync(TestRun.Token);
         Assert.Contains("mine:1", received, StringComparison.Ordinal);
         Assert.DoesNotContain("other", received, StringComparison.Ordinal);
         Assert.DoesNotContain("mine:late", received, StringComparison.Ordinal);

@@ -67,7 +67,7 @@ public sealed class AdmissionTests
         var streams = Enumerable.Range(0, 4 * MaxClients).Select(_ => tunnel.Open()).ToList();
         foreach (var stream in streams)
         {
-            await stream.Output.WriteAsync(Encoding.ASCII.GetBytes(new string('a', lineBytes)));
+            await stream.Output.WriteAsync(Encoding.ASCII.GetBytes(new string('a', lineBytes)), TestRun.Token);
         }
 
         await Eventually.IsTrueAsync("most streams to be closed", () => Task.FromResult(
@@ -202,12 +202,14 @@ public sealed class AdmissionTests
         const string Head = "POST /keys HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer wrong\r\n"
             + "Content-Length: 400000\r\n\r\n";
         using var client = new TcpClient();
-        await client.ConnectAsync(IPAddress.Loopback, test.Server.Address.Port);
+        await client.ConnectAsync(IPAddress.Loopback, test.Server.Address.Port, TestRun.Token);
         using var response = new StreamReader(client.GetStream());
 
-        await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes(Head + new string(' ', 70_000)));
+        await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes(Head + new string(' ', 70_000)), TestRun.Token);
 
-        Assert.Equal("HTTP/1.1 401 Unauthorized", await response.ReadLineAsync().WaitAsync(Eventually.Deadline));
+        Assert.Equal(
+            "HTTP/1.1 401 Unauthorized",
+            await response.ReadLineAsync(TestRun.Token).AsTask().WaitAsync(Eventually.Deadline, TestRun.Token));
         await Eventually.IsTrueAsync("a failure", async () => await GetMetricAsync(test.Server, "failed_logins") == 1);
     }
 
@@ -243,15 +245,15 @@ public sealed class AdmissionTests
         var head = "POST /keys HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
             + $"Expect: 100-continue\r\nContent-Length: {Body.Length}\r\n\r\n";
         using var client = new TcpClient();
-        await client.ConnectAsync(IPAddress.Loopback, test.Server.Address.Port);
+        await client.ConnectAsync(IPAddress.Loopback, test.Server.Address.Port, TestRun.Token);
         using var response = new StreamReader(client.GetStream());
-        await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes(head));
-        Assert.Equal("HTTP/1.1 100 Continue", await response.ReadLineAsync());
-        Assert.Equal("", await response.ReadLineAsync());
+        await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes(head), TestRun.Token);
+        Assert.Equal("HTTP/1.1 100 Continue", await response.ReadLineAsync(TestRun.Token));
+        Assert.Equal("", await response.ReadLineAsync(TestRun.Token));
 
         Assert.Equal("+OK", await admin.ExecuteAsync("ACL SETUSER default off"));
-        await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes(Body));
+        await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes(Body), TestRun.Token);
 
-        Assert.Equal("HTTP/1.1 401 Unauthorized", await response.ReadLineAsync());
+        Assert.Equal("HTTP/1.1 401 Unauthorized", await response.ReadLineAsync(TestRun.Token));
     }
 }

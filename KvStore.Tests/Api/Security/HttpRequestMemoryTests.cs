@@ -6,7 +6,7 @@ namespace KvStore.Tests.Api;
 /// <summary>What HTTP requests hold counts toward the budget of a node and of a proxy, with every transport.</summary>
 [Trait(Speed.Trait, Speed.Medium)]
 [Trait(Needs.Trait, Needs.Certificates)]
-public sealed class HttpRequestMemoryTests : IAsyncLifetime, IDisposable
+public sealed class HttpRequestMemoryTests : IAsyncLifetime
 {
     private readonly TestCertificateAuthority _authority = new("trusted authority");
     private TestCluster _cluster = null!;
@@ -15,15 +15,14 @@ public sealed class HttpRequestMemoryTests : IAsyncLifetime, IDisposable
     public static TheoryData<string, string> Transports =>
         new() { { "http", "" }, { "http", "runtime" }, { "https", "" } };
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _proxy.DisposeAsync();
         await _cluster.DisposeAsync();
+        _authority.Dispose();
     }
-
-    public void Dispose() => _authority.Dispose();
 
     [Theory]
     [MemberData(nameof(Transports))]
@@ -137,7 +136,7 @@ public sealed class HttpRequestMemoryTests : IAsyncLifetime, IDisposable
         foreach (var server in new InProcessHost[] { _cluster.Leader, _proxy })
         {
             using var request = new HttpRequestMessage(HttpMethod.Get, "/alive") { Version = HttpVersion.Version20 };
-            using var response = await server.Client.SendAsync(request);
+            using var response = await server.Client.SendAsync(request, TestRun.Token);
             Assert.Equal((HttpStatusCode.OK, HttpVersion.Version11), (response.StatusCode, response.Version));
         }
     }
@@ -160,7 +159,7 @@ public sealed class HttpRequestMemoryTests : IAsyncLifetime, IDisposable
             new() { ["Kestrel:Endpoints:Api:Url"] = url, ["Kestrel:Endpoints:Api:Protocols"] = "Http1AndHttp2" });
 
         using var request = new HttpRequestMessage(HttpMethod.Get, $"{url}/alive") { Version = HttpVersion.Version20 };
-        using var response = await _proxy.Client.SendAsync(request);
+        using var response = await _proxy.Client.SendAsync(request, TestRun.Token);
 
         Assert.Equal(HttpVersion.Version11, response.Version);
     }

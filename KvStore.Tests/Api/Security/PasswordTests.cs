@@ -14,9 +14,9 @@ public sealed partial class PasswordTests : IAsyncLifetime
     [GeneratedRegex("{[^}]*}")]
     private static partial Regex PathParameter { get; }
 
-    public Task InitializeAsync() => _cluster.InitializeAsync();
+    public ValueTask InitializeAsync() => _cluster.InitializeAsync();
 
-    public Task DisposeAsync() => _cluster.DisposeAsync();
+    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
     [Fact]
     public async Task Every_endpoint_requires_the_password_except_those_that_report_status()

@@ -12,7 +12,7 @@ namespace KvStore.Tests.Api;
 /// <summary>No program sends the credentials of a cluster with TLS to an http URL.</summary>
 [Trait(Speed.Trait, Speed.Medium)]
 [Trait(Needs.Trait, Needs.Certificates)]
-public sealed class PlainTextTests : IAsyncLifetime, IDisposable
+public sealed class PlainTextTests : IAsyncLifetime
 {
     private const string Secret = "the secret of a TLS cluster";
     private const string Refusal = "because the cluster uses TLS";
@@ -28,7 +28,7 @@ public sealed class PlainTextTests : IAsyncLifetime, IDisposable
 
     private string MixedNodes => $"leader={TlsUrl},plain={PlainUrl}";
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         var settings = _authority.IssueNodeSettings("127.0.0.1");
         _cluster = new() { Size = 1, Scheme = "https", Secret = Secret, Settings = settings };
@@ -48,13 +48,12 @@ public sealed class PlainTextTests : IAsyncLifetime, IDisposable
         await _plain.StartAsync();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _cluster.DisposeAsync();
         await _plain.DisposeAsync();
+        _authority.Dispose();
     }
-
-    public void Dispose() => _authority.Dispose();
 
     [Fact]
     public async Task The_tool_sends_none_to_a_new_shard_and_neither_does_a_shard()
@@ -67,7 +66,8 @@ public sealed class PlainTextTests : IAsyncLifetime, IDisposable
 
         var adding = KvStoreCli.RunAsync(
             ["shard", "add", PlainUrl, "--node", TlsUrl],
-            new() { ["CLUSTER_SECRET"] = Secret, ["TLS_CA_CERT_FILE"] = _authority.CaCertificateFile });
+            new() { ["CLUSTER_SECRET"] = Secret, ["TLS_CA_CERT_FILE"] = _authority.CaCertificateFile },
+            TestRun.Token);
 
         await AssertNoLeakAsync(adding);
         (await adding).AssertError(1, Refusal);

@@ -84,8 +84,8 @@ public sealed class RequestFloodTests
 
         for (var count = 1; count <= MaxRequestsBeforeLogin; count++)
         {
-            using var probe = await client.GetAsync("/alive");
-            using var rejection = await client.GetAsync("/keys/a");
+            using var probe = await client.GetAsync("/alive", TestRun.Token);
+            using var rejection = await client.GetAsync("/keys/a", TestRun.Token);
 
             Assert.Equal(HttpStatusCode.Unauthorized, rejection.StatusCode);
             Assert.Equal(count == MaxRequestsBeforeLogin, rejection.Headers.ConnectionClose == true);

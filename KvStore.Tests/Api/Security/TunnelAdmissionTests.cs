@@ -30,17 +30,19 @@ public sealed class TunnelAdmissionTests
     {
         await using var test = await StartAsync("node", password: "", secret: "");
         using var client = new TcpClient();
-        await client.ConnectAsync(IPAddress.Loopback, test.Cluster.Leader.RedisPort);
+        await client.ConnectAsync(IPAddress.Loopback, test.Cluster.Leader.RedisPort, TestRun.Token);
         using var reader = new StreamReader(client.GetStream(), Encoding.Latin1);
-        await client.GetStream().WriteAsync(RedisClient.Encode(Tunnel.Command));
-        Assert.Equal("+OK", await reader.ReadLineAsync());
+        await client.GetStream().WriteAsync(RedisClient.Encode(Tunnel.Command), TestRun.Token);
+        Assert.Equal("+OK", await reader.ReadLineAsync(TestRun.Token));
         var handshake = RedisClient.Encode(RelayProtocol.Name);
         byte[] open = [(byte)TunnelFrame.Open, 1, 0, 0, 0, 0, 0, 0, 0];
         byte[] data = [(byte)TunnelFrame.Data, 1, 0, 0, 0, (byte)handshake.Length, 0, 0, 0, .. handshake];
 
-        await client.GetStream().WriteAsync((byte[])[.. open, .. data]);
+        await client.GetStream().WriteAsync((byte[])[.. open, .. data], TestRun.Token);
 
-        Assert.Contains("-ERR The proxy is too old", await reader.ReadLineAsync().WaitAsync(Eventually.Deadline));
+        Assert.Contains(
+            "-ERR The proxy is too old",
+            await reader.ReadLineAsync(TestRun.Token).AsTask().WaitAsync(Eventually.Deadline, TestRun.Token));
     }
 
     [Fact]
@@ -66,7 +68,7 @@ public sealed class TunnelAdmissionTests
             tunnels.Add((await test.OpenTunnelAsync()).Running);
         }
 
-        await tunnels[0].WaitAsync(Eventually.Deadline);
+        await tunnels[0].WaitAsync(Eventually.Deadline, TestRun.Token);
         await using var later = await test.Cluster.StartProxyAsync();
         Assert.Equal("+OK", await later.ExecuteAsync($"AUTH {Password}"));
         Assert.Equal("+PONG", await established.ExecuteAsync("PING"));

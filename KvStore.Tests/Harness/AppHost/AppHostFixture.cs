@@ -23,9 +23,9 @@ public sealed class AppHostFixture : ICollectionFixture<AppHostFixture>, IAsyncL
     /// <summary>Receives the telemetry that the programs export over OTLP.</summary>
     internal OtlpReceiver Telemetry => _telemetry ?? throw new InvalidOperationException("There is no receiver.");
 
-    public async Task InitializeAsync() => _telemetry = await OtlpReceiver.StartAsync();
+    public async ValueTask InitializeAsync() => _telemetry = await OtlpReceiver.StartAsync();
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await StopAsync();
         await Telemetry.DisposeAsync();

@@ -1,5 +1,3 @@
-using Xunit.Abstractions;
-
 namespace KvStore.Tests.Harness;
 
 /// <summary>
@@ -15,7 +13,7 @@ public abstract class AppHostTest(AppHostFixture fixture, ITestOutputHelper outp
 
     protected ITestOutputHelper Output => output;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         try
         {
@@ -27,9 +25,10 @@ public abstract class AppHostTest(AppHostFixture fixture, ITestOutputHelper outp
         }
     }
 
-    public Task DisposeAsync()
+    public ValueTask DisposeAsync()
     {
         fixture.Log.MoveTo(output);
-        return Task.CompletedTask;
+        GC.SuppressFinalize(this);
+        return ValueTask.CompletedTask;
     }
 }

@@ -13,7 +13,7 @@ public sealed class RedisClientTests
         server.Start();
         using var client = await RedisClient.ConnectAsync(((IPEndPoint)server.LocalEndpoint).Port);
         var reply = client.ExecuteAsync("PING");
-        using (var accepted = await server.AcceptSocketAsync())
+        using (var accepted = await server.AcceptSocketAsync(TestRun.Token))
         {
             await accepted.ReceiveAsync(new byte[1]);
             accepted.Close(timeout: 0);

@@ -12,7 +12,7 @@ public sealed class FlushableCluster : ICollectionFixture<FlushableCluster>, IAs
 
     public int GetRedisPort(string node) => Nodes.GetRedisPort(node);
 
-    public Task InitializeAsync() => Nodes.InitializeAsync();
+    public ValueTask InitializeAsync() => Nodes.InitializeAsync();
 
-    public Task DisposeAsync() => Nodes.DisposeAsync();
+    public ValueTask DisposeAsync() => Nodes.DisposeAsync();
 }

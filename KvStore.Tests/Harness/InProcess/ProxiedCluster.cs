@@ -10,13 +10,13 @@ public sealed class ProxiedCluster : IAsyncLifetime
     /// <summary>Returns the proxy or the leader.</summary>
     public NodeEndpoint GetServer(bool isProxied) => isProxied ? _proxy! : Nodes.Leader;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await Nodes.InitializeAsync();
         _proxy = await Nodes.StartProxyAsync();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await (_proxy?.DisposeAsync() ?? ValueTask.CompletedTask);
         await Nodes.DisposeAsync();

@@ -14,9 +14,9 @@ public sealed class SecuredCluster : ICollectionFixture<SecuredCluster>, IAsyncL
 
     public TestCluster Cluster { get; } = new() { Secret = Secret };
 
-    public Task InitializeAsync() => Cluster.InitializeAsync();
+    public ValueTask InitializeAsync() => Cluster.InitializeAsync();
 
-    public Task DisposeAsync() => Cluster.DisposeAsync();
+    public ValueTask DisposeAsync() => Cluster.DisposeAsync();
 
     /// <summary>Restores the initial write quorum of 3.</summary>
     public async Task ResetAsync() => (await Cluster.PostAdminAsync("/config/quorum", new { quorum = 3 })).AssertOk();

@@ -68,7 +68,7 @@ public sealed class TestCluster : Cluster<TestNode>, IAsyncLifetime
     }
 
     /// <summary>Starts all nodes and waits until the cluster is healthy.</summary>
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         // Building a node opens its database synchronously, so each node starts on a thread of its own.
         await Task.WhenAll(NodeIds.Select(id => Task.Run(() => StartNodeAsync(id))));
@@ -81,7 +81,7 @@ public sealed class TestCluster : Cluster<TestNode>, IAsyncLifetime
         await WaitUntilHealthyAsync();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await StopAllAsync();
         _directory.Delete(recursive: true);

@@ -8,7 +8,7 @@ public sealed class TwoNodeCluster : IAsyncLifetime
 {
     public TestCluster Nodes { get; } = new() { Size = 2 };
 
-    public Task InitializeAsync() => Nodes.InitializeAsync();
+    public ValueTask InitializeAsync() => Nodes.InitializeAsync();
 
-    public Task DisposeAsync() => Nodes.DisposeAsync();
+    public ValueTask DisposeAsync() => Nodes.DisposeAsync();
 }

@@ -4,7 +4,7 @@ using System.Net.Sockets;
 namespace KvStore.Tests.Harness;
 
 /// <summary>Checks that each <see cref="LinkFault"/> has the effect that the crash tests rely on.</summary>
-public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
+public sealed class TcpLinkTests : IAsyncLifetime
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);
 
@@ -14,17 +14,16 @@ public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
 
     private TcpLink Link => _link ?? throw new InvalidOperationException("There is no link yet.");
 
-    public Task InitializeAsync()
+    public ValueTask InitializeAsync()
     {
         _server.Start();
         _link = new TcpLink(new Uri($"http://{_server.LocalEndpoint}"));
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 
-    public async Task DisposeAsync() => await Link.DisposeAsync();
-
-    public void Dispose()
+    public async ValueTask DisposeAsync()
     {
+        await Link.DisposeAsync();
         _sockets.ForEach(socket => socket.Dispose());
         _server.Dispose();
     }

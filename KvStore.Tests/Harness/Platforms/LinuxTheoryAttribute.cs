@@ -1,9 +1,15 @@
+using System.Runtime.CompilerServices;
+
 namespace KvStore.Tests.Harness;
 
 /// <summary>A theory that is skipped on every system but Linux.</summary>
 public sealed class LinuxTheoryAttribute : TheoryAttribute
 {
     /// <param name="needs">What the test uses that is missing there.</param>
-    public LinuxTheoryAttribute(string needs) =>
+    /// <param name="sourceFilePath">Supplied by the compiler.</param>
+    /// <param name="sourceLineNumber">Supplied by the compiler.</param>
+    public LinuxTheoryAttribute(
+        string needs, [CallerFilePath] string? sourceFilePath = null, [CallerLineNumber] int sourceLineNumber = -1)
+        : base(sourceFilePath, sourceLineNumber) =>
         Skip = OperatingSystem.IsLinux() ? null : $"Needs Linux for {needs}.";
 }

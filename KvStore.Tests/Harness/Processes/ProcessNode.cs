@@ -38,7 +38,10 @@ internal sealed class ProcessNode(
     public void Launch(IEnumerable<string> commandPrefix, IEnumerable<KeyValuePair<string, string>> variables)
     {
         Assert.True(_process is null, $"{Id} has already been started.");
-        string[] command = [.. commandPrefix, "dotnet", Path.Combine(Build, "KvStore.Node.dll"), .. Arguments];
+
+        // An earlier release comes with a link to the .NET that it was made for.
+        var dotnet = Path.Combine(Build, "dotnet") is var link && File.Exists(link) ? link : "dotnet";
+        string[] command = [.. commandPrefix, dotnet, Path.Combine(Build, "KvStore.Node.dll"), .. Arguments];
         var start = new ProcessStartInfo(command[0], command[1..])
         {
             RedirectStandardOutput = true,

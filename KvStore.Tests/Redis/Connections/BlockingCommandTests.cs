@@ -7,16 +7,16 @@ public sealed class BlockingCommandTests(BlockingCommandTests.FlushablePair clus
     private readonly List<RedisClient> _clients = [];
     private RedisClient _writer = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _writer = await ConnectAsync();
         await _writer.ExecuteAsync("FLUSHALL");
     }
 
-    public Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _clients.ForEach(client => client.Dispose());
-        return WaitForBlockedCountAsync(0); // A client that is still blocked could pop the next test's elements.
+        await WaitForBlockedCountAsync(0); // A client that is still blocked could pop the next test's elements.
     }
 
     [Fact]
@@ -243,8 +243,8 @@ public sealed class BlockingCommandTests(BlockingCommandTests.FlushablePair clus
     {
         public TestCluster Nodes { get; } = new() { Size = 2, Settings = { ["ALLOW_FLUSH"] = "true" } };
 
-        public Task InitializeAsync() => Nodes.InitializeAsync();
+        public ValueTask InitializeAsync() => Nodes.InitializeAsync();
 
-        public Task DisposeAsync() => Nodes.DisposeAsync();
+        public ValueTask DisposeAsync() => Nodes.DisposeAsync();
     }
 }

@@ -7,18 +7,18 @@ public sealed class BlockingStreamReadTests(FlushableCluster cluster) : IAsyncLi
     private RedisClient _reader = null!;
     private RedisClient _writer = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _reader = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         _writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await _writer.ExecuteAsync("FLUSHALL");
     }
 
-    public Task DisposeAsync()
+    public ValueTask DisposeAsync()
     {
         _reader.Dispose();
         _writer.Dispose();
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 
     [Fact]

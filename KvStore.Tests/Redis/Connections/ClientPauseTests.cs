@@ -42,13 +42,13 @@ public sealed class ClientPauseTests(ProxiedCluster cluster) : IClassFixture<Pro
 
     private TestNode Leader => cluster.Nodes.Leader;
 
-    public Task InitializeAsync() => Leader.ExecuteAsync("DEL k");
+    public async ValueTask InitializeAsync() => await Leader.ExecuteAsync("DEL k");
 
     // No command could end a pause of all commands.
-    public Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         Resume(Leader);
-        return WaitForBlockedClientsAsync(0);
+        await WaitForBlockedClientsAsync(0);
     }
 
     [Theory]

@@ -267,7 +267,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
             {
                 await client.SendAsync(write);
             }
-        });
+        }, TestRun.Token);
         for (var i = 0; i < Writes; i++)
         {
             Assert.Equal("+OK", await client.ReadReplyAsync());

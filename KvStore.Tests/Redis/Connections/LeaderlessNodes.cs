@@ -12,7 +12,7 @@ public sealed class LeaderlessNodes : IAsyncLifetime
     public IServiceProvider Services => _cluster.Nodes[0].Services;
 
     /// <inheritdoc />
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await _cluster.InitializeAsync();
         await _cluster.StopNodeAsync("follower3");
@@ -35,5 +35,5 @@ public sealed class LeaderlessNodes : IAsyncLifetime
     }
 
     /// <inheritdoc />
-    public Task DisposeAsync() => _cluster.DisposeAsync();
+    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 }

@@ -97,7 +97,7 @@ public sealed class MonitoringTests(FlushableCluster cluster)
         using var client = await RedisClient.ConnectAsync(own.Leader.RedisPort);
         await client.ExecutePipelineAsync("MSET a 1 b 2", "SELECT 1", "SET c 3", "CONFIG RESETSTAT");
 
-        var metrics = await own.Client.GetStringAsync(new Uri("/metrics", UriKind.Relative));
+        var metrics = await own.Client.GetStringAsync(new Uri("/metrics", UriKind.Relative), TestRun.Token);
 
         Assert.Matches(@"\nkvstore_keys(\{.*\})? 3\b", metrics);
         Assert.Matches(@"\nkvstore_redis_commands_total(\{.*\})? 4\b", metrics);
@@ -114,7 +114,7 @@ public sealed class MonitoringTests(FlushableCluster cluster)
         (await own.Client.GetKeyAsync("b")).AssertKeyNotFound();
         (await follower.FetchAsync("/keys/a?latest=true")).AssertOk();
 
-        var metrics = await own.Client.GetStringAsync(new Uri("/metrics", UriKind.Relative));
+        var metrics = await own.Client.GetStringAsync(new Uri("/metrics", UriKind.Relative), TestRun.Token);
 
         Assert.Matches(@"\nkvstore_client_reads_total(\{.*\})? 3\b", metrics);
         Assert.Equal(3, (await own.Client.GetJsonAsync("/replication")).GetInt64("client_reads"));
@@ -167,7 +167,7 @@ public sealed class MonitoringTests(FlushableCluster cluster)
         await client.ExecuteAsync("GET cached");
 
         var info = await client.ExecuteAsync("INFO cache");
-        var metrics = await cluster.Nodes.Client.GetStringAsync(new Uri("/metrics", UriKind.Relative));
+        var metrics = await cluster.Nodes.Client.GetStringAsync(new Uri("/metrics", UriKind.Relative), TestRun.Token);
 
         Assert.Contains($"cache_budget:{FlushableCluster.CacheMb << 20}\r\n", info, StringComparison.Ordinal);
         Assert.Matches(

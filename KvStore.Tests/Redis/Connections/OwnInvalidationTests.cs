@@ -17,7 +17,7 @@ public sealed class OwnInvalidationTests(ProxiedCluster cluster) : IClassFixture
     {
         using var deadline = new CancellationTokenSource(Eventually.Deadline);
         using var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
-        await socket.ConnectAsync(IPAddress.Loopback, cluster.GetServer(isProxied).RedisPort);
+        await socket.ConnectAsync(IPAddress.Loopback, cluster.GetServer(isProxied).RedisPort, TestRun.Token);
         var buffer = new byte[4 << 10];
         await ExchangeAsync("SET k v");
         await ExchangeAsync("HELLO 3");

@@ -74,8 +74,8 @@ public sealed class PubSubClientTests(FlushableCluster cluster)
 
         await publisher.GetSubscriber().PublishAsync(RedisChannel.Literal("orders"), "tea");
 
-        Assert.Equal("tea", (await messages.ReadAsync()).Message);
-        Assert.Equal("tea", (await matching.ReadAsync()).Message);
+        Assert.Equal("tea", (await messages.ReadAsync(TestRun.Token)).Message);
+        Assert.Equal("tea", (await matching.ReadAsync(TestRun.Token)).Message);
         await messages.UnsubscribeAsync();
         await client.GetDatabase().PingAsync();
     }

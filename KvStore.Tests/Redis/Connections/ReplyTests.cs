@@ -41,7 +41,7 @@ public sealed class ReplyTests
         await pipe.Writer.CompleteAsync();
 
         var items = numbers.Select(number => $"*2\r\n:{number}\r\n${Math.Abs(number)}\r\n{CreateText(number)}\r\n");
-        var written = (await pipe.Reader.ReadAsync()).Buffer.ToArray();
+        var written = (await pipe.Reader.ReadAsync(TestRun.Token)).Buffer.ToArray();
         Assert.Equal($"*300\r\n{string.Concat(items)}", Encoding.UTF8.GetString(written));
 
         static string CreateText(int number) => new('x', Math.Abs(number));

@@ -283,7 +283,7 @@ public sealed class TrackingTests(FlushableCluster cluster)
                 await writer.ExecuteAsync(
                     $"MSET{string.Concat(Enumerable.Range(0, Keys).Select(key => $" k{key} {i}"))}");
             }
-        });
+        }, TestRun.Token);
         while (!writing.IsCompleted)
         {
             var key = $"k{random.Next(Keys)}";

@@ -55,8 +55,8 @@ public sealed class FullLogTests(FullLogTests.SmallLogCluster shared) : IClassFi
             ChangeOptions = options => options with { Limits = options.Limits with { MaxPendingBytes = LogBytes } },
         };
 
-        public Task InitializeAsync() => Nodes.InitializeAsync();
+        public ValueTask InitializeAsync() => Nodes.InitializeAsync();
 
-        public Task DisposeAsync() => Nodes.DisposeAsync();
+        public ValueTask DisposeAsync() => Nodes.DisposeAsync();
     }
 }

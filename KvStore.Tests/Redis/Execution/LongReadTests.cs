@@ -153,7 +153,7 @@ public sealed class LongReadTests(LongReadTests.Data data) : IClassFixture<LongR
             ChangeOptions = options => options with { CacheBytes = 1 << 20, MaxApplyEntries = 1 },
         };
 
-        public async Task InitializeAsync()
+        public async ValueTask InitializeAsync()
         {
             await Nodes.InitializeAsync();
             var padding = new string('x', 200);
@@ -164,7 +164,7 @@ public sealed class LongReadTests(LongReadTests.Data data) : IClassFixture<LongR
             await Nodes.WaitForConvergenceAsync();
         }
 
-        public Task DisposeAsync() => Nodes.DisposeAsync();
+        public ValueTask DisposeAsync() => Nodes.DisposeAsync();
 
         // The names sort between the two markers.
         private async Task FillAsync(string command, string marker, int count, Func<string, string> format)

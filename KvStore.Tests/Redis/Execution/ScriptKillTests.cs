@@ -17,14 +17,14 @@ public sealed class ScriptKillTests(ScriptKillTests.ImpatientCluster cluster)
 
     private TestNode Leader => cluster.Nodes.Leader;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         const string Library =
             $"#!lua name=library\nredis.register_function('slow', function() {Write}{ExceedTimeLimit} end)";
         Assert.Equal("$7 library", await Leader.ExecuteAsync($"FUNCTION LOAD REPLACE \"{Library}\""));
     }
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Theory]
     [InlineData("leader", Eval, "SCRIPT KILL")]
@@ -130,7 +130,7 @@ public sealed class ScriptKillTests(ScriptKillTests.ImpatientCluster cluster)
             exception => exception is not null,
             _ => "no error",
             "the command to be aborted");
-        Assert.StartsWith("TRYAGAIN The node is stopping", error.Message, StringComparison.Ordinal);
+        Assert.StartsWith("TRYAGAIN The node is stopping", error?.Message, StringComparison.Ordinal);
     }
 
     private static async Task<(string Reply, List<string> KillReplies)> KillUntilDoneAsync(
@@ -153,8 +153,8 @@ public sealed class ScriptKillTests(ScriptKillTests.ImpatientCluster cluster)
     {
         public TestCluster Nodes { get; } = new() { Size = 2, Settings = { ["COMMAND_TIMEOUT_MS"] = "1000" } };
 
-        public Task InitializeAsync() => Nodes.InitializeAsync();
+        public ValueTask InitializeAsync() => Nodes.InitializeAsync();
 
-        public Task DisposeAsync() => Nodes.DisposeAsync();
+        public ValueTask DisposeAsync() => Nodes.DisposeAsync();
     }
 }

@@ -4,7 +4,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace KvStore.Tests.Redis;
 
 /// <summary>Tests that clients cannot tell whether a follower indexes the entries that it receives.</summary>
-public sealed class UnreadFollowerTests : IAsyncLifetime, IDisposable
+public sealed class UnreadFollowerTests : IAsyncLifetime
 {
     private readonly TestCluster _cluster = new()
     {
@@ -18,17 +18,16 @@ public sealed class UnreadFollowerTests : IAsyncLifetime, IDisposable
 
     private StateMachine State => _cluster["follower1"].Services.GetRequiredService<NodeStore>().State;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await _cluster.InitializeAsync();
         _leader = await _cluster.Leader.ConnectRedisAsync();
         _follower = await _cluster["follower1"].ConnectRedisAsync();
     }
 
-    public Task DisposeAsync() => _cluster.DisposeAsync();
-
-    public void Dispose()
+    public async ValueTask DisposeAsync()
     {
+        await _cluster.DisposeAsync();
         _leader?.Dispose();
         _follower?.Dispose();
     }

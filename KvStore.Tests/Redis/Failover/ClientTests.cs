@@ -3,7 +3,6 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
-using Xunit.Abstractions;
 
 namespace KvStore.Tests.Redis;
 
@@ -82,7 +81,7 @@ public sealed class ClientTests(AppHostFixture fixture, ITestOutputHelper output
         builder.AddRedisClient("kvstore");
         using var host = builder.Build();
 
-        var health = await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
+        var health = await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync(TestRun.Token);
 
         Assert.True(health.Status == HealthStatus.Healthy,
             string.Join(", ", health.Entries.Select(entry => $"{entry.Key}: {entry.Value.Exception}")));

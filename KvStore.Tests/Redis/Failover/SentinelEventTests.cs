@@ -1,5 +1,3 @@
-using Xunit.Abstractions;
-
 namespace KvStore.Tests.Redis;
 
 /// <summary>What the sentinels say about a follower that fails and returns.</summary>

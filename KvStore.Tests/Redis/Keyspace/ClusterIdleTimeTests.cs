@@ -18,7 +18,7 @@ public sealed class ClusterIdleTimeTests : IAsyncLifetime
         ConfigureLeaderServices = services => services.AddSingleton(_ => new IdleTimes(_time)),
     };
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await _cluster.InitializeAsync();
         await _cluster.Leader.ExecuteAsync("SET k v");
@@ -26,7 +26,7 @@ public sealed class ClusterIdleTimeTests : IAsyncLifetime
         await MakeIdleAsync();
     }
 
-    public Task DisposeAsync() => _cluster.DisposeAsync();
+    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
     [Fact]
     public async Task Reads_on_followers_count()

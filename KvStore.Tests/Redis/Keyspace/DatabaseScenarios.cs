@@ -9,7 +9,7 @@ public abstract class DatabaseScenarios : IAsyncLifetime
     private RedisClient _client = null!;
     private RedisClient _other = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         var port = await StartServerAsync();
         _client = await RedisClient.ConnectAsync(port);
@@ -17,11 +17,12 @@ public abstract class DatabaseScenarios : IAsyncLifetime
         await _client.ExecuteAsync("FLUSHALL");
     }
 
-    public virtual Task DisposeAsync()
+    public virtual ValueTask DisposeAsync()
     {
         _client.Dispose();
         _other.Dispose();
-        return Task.CompletedTask;
+        GC.SuppressFinalize(this);
+        return ValueTask.CompletedTask;
     }
 
     [Fact]

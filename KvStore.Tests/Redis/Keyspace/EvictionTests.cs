@@ -17,13 +17,13 @@ public sealed class EvictionTests : IAsyncLifetime
 
     private RedisClient _client = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await _cluster.InitializeAsync();
         _client = await ConnectAsync("leader");
     }
 
-    public Task DisposeAsync()
+    public ValueTask DisposeAsync()
     {
         _client.Dispose();
         return _cluster.DisposeAsync();

@@ -7,18 +7,18 @@ public sealed class KeyspaceConnectionTests(FlushableCluster cluster) : IAsyncLi
     private RedisClient _client = null!;
     private RedisClient _other = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         _other = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await _client.ExecuteAsync("FLUSHALL");
     }
 
-    public Task DisposeAsync()
+    public ValueTask DisposeAsync()
     {
         _client.Dispose();
         _other.Dispose();
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 
     [Theory]

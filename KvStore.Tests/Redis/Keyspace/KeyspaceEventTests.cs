@@ -30,7 +30,7 @@ public sealed class KeyspaceEventTests
     public void Every_write_command_has_a_row_with_events()
     {
         var words = KeyspaceEventTables.All
-            .SelectMany(row => KeyspaceEventTables.Parse((string)row[2]))
+            .SelectMany(row => KeyspaceEventTables.Parse(row.Data.Item3))
             .Where(row => row is { Steps.Length: 1, Events.Length: > 0 })
             .SelectMany(row => row.Steps[0].Split(' ', '\''));
         var writes = BuiltInCommands.Table.All

@@ -7,7 +7,7 @@ namespace KvStore.Tests.Redis;
 
 /// <summary>Tests that whatever a Redis client makes a node hold counts toward the one memory budget.</summary>
 [Trait(Speed.Trait, Speed.Slow)]
-public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
+public sealed class ClientMemoryTests : IAsyncLifetime
 {
     private const int Mb = 1 << 20;
     private const int LimitMb = 32;
@@ -18,12 +18,10 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
 
     private MemoryBudget Budget => _cluster.Leader.Services.GetRequiredService<MemoryBudget>();
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public void Dispose() => _log.Dispose();
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
     // Nothing stays charged once the clients have gone, except for an idle HTTP connection.
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         var budget = Budget;
         _clients.ForEach(client => client.Dispose());
@@ -36,6 +34,7 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
         finally
         {
             await _cluster.DisposeAsync();
+            _log.Dispose();
         }
     }
 
@@ -527,7 +526,7 @@ public sealed class ClientMemoryTests : IAsyncLifetime, IDisposable
 
     private async Task AssertEvictionAsync(RedisClient honest, MemoryUse? use)
     {
-        await Eventually.IsTrueAsync("a logged eviction", () => Task.FromResult(_log.Find($"mostly for {use}").Any()));
+        await _log.WaitForAsync($"mostly for {use}");
         await Eventually.IsTrueAsync("the limit to hold", () => Task.FromResult(Budget.UsedBytes <= LimitMb * Mb));
         Assert.Equal("+OK", await honest.ExecuteAsync("SET other value"));
         var info = await honest.ExecuteAsync("INFO");

@@ -107,11 +107,12 @@ public sealed class LargeValueTests(LargeValueTests.TwoNodes nodes) : IClassFixt
         var text = await http.GetJsonAsync("/keys/http-text");
         var binary = await http.GetJsonAsync("/keys/http-binary");
         var report = await Cluster.Client.GetJsonAsync($"/writes/{text.GetInt64("version")}");
-        using var watch = new StreamReader(await http.GetStreamAsync($"/watch?prefix=http-text&from={from}"));
+        using var watch =
+            new StreamReader(await http.GetStreamAsync($"/watch?prefix=http-text&from={from}", TestRun.Token));
         string? line;
         do
         {
-            line = await watch.ReadLineAsync();
+            line = await watch.ReadLineAsync(TestRun.Token);
         }
         while (!line!.StartsWith("data: ", StringComparison.Ordinal));
 
@@ -157,8 +158,8 @@ public sealed class LargeValueTests(LargeValueTests.TwoNodes nodes) : IClassFixt
     {
         public TestCluster Cluster { get; } = new() { Size = 2, Settings = { ["WRITE_QUORUM"] = "1" } };
 
-        public Task InitializeAsync() => Cluster.InitializeAsync();
+        public ValueTask InitializeAsync() => Cluster.InitializeAsync();
 
-        public Task DisposeAsync() => Cluster.DisposeAsync();
+        public ValueTask DisposeAsync() => Cluster.DisposeAsync();
     }
 }

@@ -60,7 +60,7 @@ public sealed class CompilationCostTests : IDisposable
         var source = $"local a, b, c = {{{string.Join(',', Enumerable.Range(0, 300))}}} "
             + string.Concat(Enumerable.Repeat(statement, 2_000));
 
-        var codeBytes = LuaCompiler.Compile(source).Code.Length * HeapTracer.InstructionBytes;
+        var codeBytes = LuaCompiler.Compile(source, timeout: TestRun.Token).Code.Length * HeapTracer.InstructionBytes;
 
         Assert.InRange(Copies * codeBytes, 0, LuaCompiler.EstimateMemory(source));
     }

@@ -196,6 +196,15 @@ public class LuaLanguageTests : ScriptConformance
         return show(get(x))
         """);
 
+    [Fact]
+    public void A_method_gets_its_object_even_if_the_stack_grows_during_its_lookup() => AssertResult(
+        "(x,7)",
+        """
+        local function recurse(n) return n > 0 and 1 + recurse(n - 1) or 0 end
+        meta.__index = function() recurse(1e4) return function(self, n) return self.name, n end end
+        return show(x:method(7))
+        """);
+
     private static string ListParameters(int namedCount) => string.Join(", ", [.. Names[..namedCount], "..."]);
 
     // Whichever parameters are named, they and the varargs together are the arguments, padded with nil.

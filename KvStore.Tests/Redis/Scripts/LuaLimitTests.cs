@@ -52,6 +52,23 @@ public class LuaLimitTests : ScriptConformance
         Assert.Contains(Error, Run("FUNCTION", "LOAD", $"#!lua name=x\n{source}"), StringComparison.Ordinal);
     }
 
+    [Fact]
+    public void A_function_can_recurse_as_deeply_as_in_Redis() => Assert.Equal(
+        ":16000", Eval("local function f(n) return n == 0 and 0 or 1 + f(n - 1) end return f(16000)"));
+
+    [Fact]
+    public void The_innermost_pcall_catches_a_stack_overflow()
+    {
+        const string Script = """
+            local ok, message
+            local function nothing() end
+            local function recurse() ok, message = pcall(nothing) if ok then recurse() end end
+            recurse()
+            return message:match('stack overflow$')
+            """;
+        Assert.Equal("$14 stack overflow", Eval(Script));
+    }
+
     // Each of these statements becomes several instructions, so no single jump can cross all of them.
     [Fact]
     [Trait(Speed.Trait, Speed.Medium)]

@@ -3,7 +3,7 @@ namespace KvStore.Tests.Redis;
 /// <summary>The libraries see a table's keys and values, and not how the interpreter stores them.</summary>
 public class LuaTableTests : ScriptConformance
 {
-    // A table that is filled backwards keeps its higher indexes in the hash part.
+    // A table that is filled backwards starts in the hash part.
     [Theory]
     [InlineData("1, n")]
     [InlineData("n, 1, -1")]
@@ -44,6 +44,43 @@ public class LuaTableTests : ScriptConformance
     [InlineData("t.a = 3 table.foreach(t, function(k) t[k] = nil end) return next(t) == nil", ":1")]
     public void The_table_library_accepts_what_Lua_5_1_does(string statements, string reply) =>
         Assert.Equal(reply, Eval($"local t = {{1, 2}} {statements}"));
+
+    // The array part ends at 16, and 17 is in the hash part.
+    [Theory]
+    [InlineData("t[16] = 0")]
+    [InlineData("rawset(t, 16, 0)")]
+    [InlineData("rawset(t, 17, 0)")]
+    public void Changing_an_item_does_not_disturb_a_traversal(string statement)
+    {
+        var script = $$"""
+            local t, count = {}, 0
+            t.a = 1 t[17] = 1 t[16] = 1 t[1] = 1 t[9] = 1
+            for key in pairs(t) do
+                count = count + 1
+                if key == 'a' then {{statement}} end
+            end
+            return count
+            """;
+        Assert.Equal(":5", Eval(script));
+    }
+
+    [Fact]
+    public void The_length_follows_every_way_to_change_a_table()
+    {
+        const string Script = """
+            local t, lengths = {}, {}
+            local function note() lengths[#lengths + 1] = #t end
+            for i = 20, 1, -1 do t[i] = i end note()
+            t[20] = nil note()
+            rawset(t, 19, nil) note()
+            table.remove(t, 1) note()
+            table.insert(t, 1, 0) note()
+            for i = 19, 40 do t[i] = i end note()
+            for i = 40, 1, -1 do t[i] = nil end note()
+            return table.concat(lengths, ',')
+            """;
+        Assert.Equal("$19 20,19,18,17,18,40,0", Eval(Script));
+    }
 
     [Fact]
     public void Sort_leaves_equal_items_in_the_order_that_Lua_does() => Assert.Equal(

@@ -14,6 +14,13 @@ public sealed class ScriptAllocationTests : IDisposable
     private const int Length = 800_000;
     private const string FullArray = "local t = {} for i = 1, 2^15 do t[i] = i end local k = 2^15 + 1";
 
+    // The array part lacks only its last item, and the item after that is in the hash part.
+    private const string AlmostFullArray = "local t = {[2^15 + 1] = 1} for i = 1, 2^15 - 1 do t[i] = i end";
+
+    // The array part has 2,048 items, and the hash part all from 2,050 on.
+    private const string GapAfterArray =
+        "local t = {} for i = 2050, 2^15 do t[i] = i end for i = 1, 2048 do t[i] = i end";
+
     // Each function gets each list of arguments. The string s is long, and starts and ends as given.
     private static readonly (string Start, string End, string Arguments)[] Calls =
     [
@@ -56,6 +63,11 @@ public sealed class ScriptAllocationTests : IDisposable
     [InlineData(FullArray, "rawset(t, k, 1)")]
     [InlineData(FullArray, "table.insert(t, 1)")]
     [InlineData(FullArray, "table.insert(t, 1, 1)")]
+    [InlineData(AlmostFullArray, "t[2^15] = 1")]
+    [InlineData(AlmostFullArray, "t[2^15] = nil")]
+    [InlineData(AlmostFullArray, "table.insert(t, 1)")]
+    [InlineData(GapAfterArray, "t[2049] = 1")]
+    [InlineData("local t = {} for i = 2, 2^15 do t[i + 7] = i end", "rawset(t, 8, 1)")]
     [InlineData("local t = {} for i = 1, 7e3 do t[i] = i end", "for i = 1, 20 do _ = {unpack(t)} end")]
     [InlineData("local t = {}", "for i = 3, 14 do t[2^i] = 1 end t[2^13 + 1] = 1 t[2^14 + 1] = 1")]
     [InlineData("", "_ = s .. s")]
@@ -66,6 +78,34 @@ public sealed class ScriptAllocationTests : IDisposable
     [InlineData("", "return {err = s}")]
     public void An_instruction_or_a_conversion_asks_before_it_allocates(string setup, string work) =>
         AssertAllocatesLittle(setup, work);
+
+    [Fact]
+    public void The_size_of_a_table_is_not_underestimated()
+    {
+        var state = LuaState.Create();
+        var allocatedBytesAtStart = GC.GetAllocatedBytesForCurrentThread();
+        var table = new LuaTable(2, 0);
+        var tableBytes = GC.GetAllocatedBytesForCurrentThread() - allocatedBytesAtStart;
+        var estimatedBytes = HeapTracer.Measure(state, [table]) - HeapTracer.Measure(state, []);
+
+        Assert.InRange(estimatedBytes, tableBytes, 2 * tableBytes);
+    }
+
+    [Fact]
+    public void Measuring_a_table_that_was_filled_backwards_allocates_little()
+    {
+        var state = LuaState.Create();
+        var table = new LuaTable(0, 0);
+        for (var i = 100_000; i > 0; i--)
+        {
+            table[i] = i;
+        }
+
+        var allocatedBytesAtStart = GC.GetAllocatedBytesForCurrentThread();
+        HeapTracer.Measure(state, [table]);
+
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - allocatedBytesAtStart, 0, MaxAllocatedBytes);
+    }
 
     [Theory]
     [InlineData("local s = ('x'):rep(3e5)")]
@@ -114,7 +154,7 @@ public sealed class ScriptAllocationTests : IDisposable
         var context = new ScriptContext(txn, static (_, _, _) => 0, new ScriptMemory(txn));
         context.Attach(state, new LuaTable());
 
-        LuaCall.GetResult(state.CallAsync(function, []));
+        LuaCall.GetResult(state.CallAsync(function, [], TestRun.Token));
         ScriptContext.Detach();
 
         Assert.InRange(context.InstructionsPerHook * length, length, 300_000);
@@ -128,7 +168,7 @@ public sealed class ScriptAllocationTests : IDisposable
         var function = LuaFactory.CreateFunction("new", static call => call.Return(new string('x', Length)));
         new ScriptContext(txn, static (_, _, _) => 0, new ScriptMemory(txn)).Attach(state, new LuaTable());
 
-        LuaCall.GetResult(state.CallAsync(function, []));
+        LuaCall.GetResult(state.CallAsync(function, [], TestRun.Token));
         ScriptContext.Detach();
 
         Assert.InRange(txn.Budget.Steps, 300, long.MaxValue);

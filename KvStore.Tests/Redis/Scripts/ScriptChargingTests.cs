@@ -130,7 +130,7 @@ public sealed class ScriptChargingTests
     [Fact]
     public void The_compiler_keeps_no_buffers_between_scripts()
     {
-        LuaCompiler.Compile("return function() end");
+        LuaCompiler.Compile("return function() end", timeout: TestRun.Token);
 
         var builder = Type.GetType("Lua.CodeAnalysis.Compilation.PrototypeBuilder, Lua")!;
         var pool = builder.GetField("pool", BindingFlags.Static | BindingFlags.NonPublic)!.GetValue(null)!;

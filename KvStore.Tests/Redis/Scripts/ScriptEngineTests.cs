@@ -331,7 +331,7 @@ public sealed class ScriptEngineTests
     [InlineData("return function(a, b, c, d, ...) return d end", 4, false)]
     public void A_vararg_function_declares_at_most_two_parameters(string source, int parameterCount, bool isVarArg)
     {
-        var chunk = LuaCompiler.Compile(source);
+        var chunk = LuaCompiler.Compile(source, timeout: TestRun.Token);
         var function = chunk.ChildPrototypes is [var nested] ? nested : chunk;
 
         Assert.Equal(parameterCount, function.ParameterCount);

@@ -1,5 +1,3 @@
-using Xunit.Abstractions;
-
 namespace KvStore.Tests.Simulation;
 
 /// <summary>

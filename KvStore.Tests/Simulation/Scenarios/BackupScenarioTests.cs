@@ -319,7 +319,7 @@ public sealed class BackupScenarioTests
         Backups.Storage.Unlisted.Clear();
         var location = new BackupLocation(Target, _cluster.World.ClusterId, new Random(1));
         var slice = new LogSlice(firstIndex, (int)(LastIndex - firstIndex + 1), ByteString.Empty);
-        Complete(LogSegment.WriteAsync(location, slice, _cluster.World.Time.NowMs, 0, default));
+        Complete(LogSegment.WriteAsync(location, slice, _cluster.World.Time.NowMs, 0, TestRun.Token));
         DamageLastSegment();
         _cluster.Write(_cluster.Leader);
         _cluster.Wait(2);
@@ -389,7 +389,8 @@ public sealed class BackupScenarioTests
         var entry = new Entry { Index = LastIndex + 1, Term = 1, TimeMs = _cluster.World.Time.NowMs, IsConfig = true };
         var location = new BackupLocation(Target, _cluster.World.ClusterId, new Random(1));
         var slice = new LogSlice(entry.Index, 1, new EntryBatch { Entries = { entry } }.ToByteString());
-        var old = Complete(LogSegment.WriteAsync(location, slice, entry.TimeMs, FormatVersions.Oldest - 1, default));
+        var old =
+            Complete(LogSegment.WriteAsync(location, slice, entry.TimeMs, FormatVersions.Oldest - 1, TestRun.Token));
         Backups.Storage.Unreliable.Add(old.Name);
 
         _cluster.Crash("leader");
@@ -409,7 +410,8 @@ public sealed class BackupScenarioTests
         var entry = new Entry { Index = LastIndex + 1, Term = 1, TimeMs = _cluster.World.Time.NowMs, IsConfig = true };
         var location = new BackupLocation(Target, _cluster.World.ClusterId, new Random(1));
         var slice = new LogSlice(entry.Index, 1, new EntryBatch { Entries = { entry } }.ToByteString());
-        var segment = Complete(LogSegment.WriteAsync(location, slice, entry.TimeMs, FormatVersions.Latest, default));
+        var segment =
+            Complete(LogSegment.WriteAsync(location, slice, entry.TimeMs, FormatVersions.Latest, TestRun.Token));
         Backups.Storage.Unreliable.Add(segment.Name);
         var objectCount = Target.Objects.Count;
 
@@ -428,8 +430,9 @@ public sealed class BackupScenarioTests
         var location = new BackupLocation(Target, _cluster.World.ClusterId, new Random(1));
         var snapshot = BackupSnapshot.Create(
             location.ClusterId, location.Random, LastIndex + 5, _cluster.World.Time.NowMs);
-        var part = Complete(snapshot.WritePartAsync(location, new SnapshotChunk(), default));
-        Backups.Storage.Unreliable.Add(Complete(snapshot.WriteManifestAsync(location, [part], default)).Manifest!);
+        var part = Complete(snapshot.WritePartAsync(location, new SnapshotChunk(), TestRun.Token));
+        Backups.Storage.Unreliable.Add(
+            Complete(snapshot.WriteManifestAsync(location, [part], TestRun.Token)).Manifest!);
 
         _cluster.Crash("leader");
         _cluster.Wait(15);
@@ -626,7 +629,7 @@ public sealed class BackupScenarioTests
         WriteEverySecond(3);
         var location = new BackupLocation(Target, _cluster.World.ClusterId, new Random(1));
         var late = BackupSnapshot.Create(location.ClusterId, location.Random, LastIndex, _cluster.World.Time.NowMs);
-        var part = Complete(late.WritePartAsync(location, new SnapshotChunk(), default));
+        var part = Complete(late.WritePartAsync(location, new SnapshotChunk(), TestRun.Token));
 
         WriteEverySecond(3);
         TakeSnapshot();
@@ -664,7 +667,7 @@ public sealed class BackupScenarioTests
         var location = new BackupLocation(Target, _cluster.World.ClusterId, new Random(1));
         var abandoned = BackupSnapshot.Create(
             location.ClusterId, location.Random, LastIndex, _cluster.World.Time.NowMs);
-        var orphan = Complete(abandoned.WritePartAsync(location, new SnapshotChunk(), default));
+        var orphan = Complete(abandoned.WritePartAsync(location, new SnapshotChunk(), TestRun.Token));
         AssertRefused(new RestorePoint(Index: LastIndex), "several clusters");
 
         WriteEverySecond(90);
@@ -709,7 +712,7 @@ public sealed class BackupScenarioTests
         using var store = NodeStore.Open(new MemoryEngine(disk), nodeId: null, new Random(1));
 
         Assert.Throws<BackupException>(
-            () => Complete(new BackupRestorer(Target, new RestorePoint(), store).RunAsync(default)));
+            () => Complete(new BackupRestorer(Target, new RestorePoint(), store).RunAsync(TestRun.Token)));
 
         var error = Assert.Throws<StorageException>(() => NodeStore.Open(new MemoryEngine(disk), "a", new Random(1)));
         Assert.Contains("did not finish", error.Message);

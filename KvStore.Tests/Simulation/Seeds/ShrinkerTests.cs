@@ -1,5 +1,3 @@
-using Xunit.Abstractions;
-
 namespace KvStore.Tests.Simulation;
 
 /// <summary>Tests that random seeds find the bugs that need a particular kind of run, and explain them.</summary>

@@ -2,7 +2,6 @@ using KvStore.Node.Backups;
 using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Execution;
 using KvStore.Node.Replication;
-using Xunit.Abstractions;
 
 namespace KvStore.Tests.Simulation;
 

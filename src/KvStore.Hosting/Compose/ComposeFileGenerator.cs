@@ -50,7 +50,7 @@ internal sealed class ComposeFileGenerator(PipelineStepContext context, ComposeV
 
     private static void ThrowIfUnsupported(IResource resource)
     {
-        if (resource is not (ContainerResource or ProjectResource))
+        if (resource is not (ContainerResource or IDotnetProgramResource))
         {
             throw new NotSupportedException("has no image. Call PublishAsDockerFile or ExcludeFromManifest on it.");
         }
@@ -71,6 +71,11 @@ internal sealed class ComposeFileGenerator(PipelineStepContext context, ComposeV
                     DockerfileBuildAnnotation { DockerfileFactory: not null } or
                     DockerfileBuildAnnotation { HasEntrypoint: false } =>
                     "needs Aspire to build its image. Build the image yourself, and use AddContainer.",
+
+                // Aspire keeps this annotation internal, so its variables cannot be passed to `dotnet publish`.
+                _ when resource is IDotnetProgramResource
+                    && annotation.GetType().Name == "DotnetProgramBuildEnvironmentCallbackAnnotation" =>
+                    "has a build environment. Set those properties in its project file, or call PublishAsDockerFile.",
                 _ => null,
             };
             if (error is not null)

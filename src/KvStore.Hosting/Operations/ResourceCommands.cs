@@ -186,8 +186,8 @@ internal static class ResourceCommands
             ? ResourceCommandState.Enabled
             : ResourceCommandState.Disabled;
 
-    // The ID of a member that the AppHost did not start has to be typed. The dashboard of Aspire 13.6 does not reliably
-    // open a dialog whose first input loads its choices dynamically.
+    // The ID of a member that the AppHost did not start has to be typed. Choices that are loaded dynamically
+    // can keep the dashboard from opening the dialog.
     private static InteractionInput CreateNodeInput(KvStoreResource cluster, bool allowsOtherNodes) => new()
     {
         Name = "node",

@@ -32,22 +32,24 @@ internal static class BuildContexts
 
     /// <summary>Publishes a project, and writes a Dockerfile that runs it on the ASP.NET Core image.</summary>
     public static async Task WriteProjectAsync(
-        ProjectResource project, string directory, CancellationToken cancellationToken)
+        IDotnetProgramResource project, string directory, CancellationToken cancellationToken)
     {
-        var path = project.GetProjectMetadata().ProjectPath;
+        var metadata = project.GetProjectMetadata();
+        var path = metadata.ProjectPath;
         var resultPath = Path.Combine(Directory.CreateDirectory(directory).FullName, "properties.json");
         string[] arguments =
         [
             "publish", path, "--output", Path.Combine(directory, "app"), "--disable-build-servers",
             "-p:UseAppHost=false", "-getProperty:TargetFileName,TargetFrameworkVersion",
             $"-getResultOutputFile:{resultPath}",
+
+            // By default, a file-based app becomes a native program for this machine, which `dotnet` cannot run.
+            .. metadata.IsFileBasedApp ? ["-p:PublishAot=false"] : Array.Empty<string>(),
         ];
         var start = new ProcessStartInfo("dotnet", arguments) { WorkingDirectory = Path.GetDirectoryName(path) };
-        using var process = Process.Start(start)!;
-        using var registration = cancellationToken.Register(() => process.Kill(entireProcessTree: true));
-        await process.WaitForExitAsync(CancellationToken.None);
+        var result = await Process.RunAsync(start, cancellationToken);
         cancellationToken.ThrowIfCancellationRequested();
-        if (process.ExitCode != 0)
+        if (result.ExitCode != 0)
         {
             throw new DistributedApplicationException(
                 $"`dotnet publish {path} -p:UseAppHost=false` failed. Fix the errors that it reports, or give "

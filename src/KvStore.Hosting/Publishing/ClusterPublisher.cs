@@ -38,19 +38,9 @@ internal static class ClusterPublisher
     private static async Task PublishAsync(PipelineStepContext context)
     {
         var isEnabled = context.Services.GetRequiredService<IConfiguration>().GetValue("KvStore:PublishCompose", true);
-        if (!isEnabled || context.Model.Resources.OfType<IComputeEnvironmentResource>().Any())
-        {
-            return;
-        }
-
-        try
+        if (isEnabled && !context.Model.Resources.OfType<IComputeEnvironmentResource>().Any())
         {
             await ComposeFolder.WriteAsync(context);
-        }
-        catch
-        {
-            Environment.ExitCode = 1; // Aspire logs the exception, but exits with 0.
-            throw;
         }
     }
 }

@@ -40,7 +40,8 @@ internal static partial class ComposeFolder
         var staging = Path.Combine(directory, $"{Contexts}.partial");
         DeleteIfExists(staging);
         AddClusterImage(context.Model, services, staging);
-        foreach (var project in context.Model.GetProjectResources().Where(project => !project.IsExcludedFromPublish()))
+        var projects = context.Model.Resources.OfType<IDotnetProgramResource>();
+        foreach (var project in projects.Where(project => !project.IsExcludedFromPublish()))
         {
             var folder = Path.Combine(staging, project.Name);
             await BuildContexts.WriteProjectAsync(project, folder, context.CancellationToken);

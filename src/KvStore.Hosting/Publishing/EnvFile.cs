@@ -34,7 +34,7 @@ internal sealed partial class EnvFile(string path)
         }
         else
         {
-            publicDefault = parameter.Default?.GetDefaultValue();
+            publicDefault = parameter.Default?.GetDefaultValue() ?? (parameter.Required ? null : "");
         }
 
         if (publicDefault is null && FindLine(name) < 0)
@@ -43,7 +43,8 @@ internal sealed partial class EnvFile(string path)
         }
 
         // With the colon, Compose refuses an empty value too.
-        var requirement = $"{(parameter.Secret ? ":" : "")}?Set {name} in .env and publish again";
+        var colon = parameter is { Secret: true, Required: true } ? ":" : "";
+        var requirement = $"{colon}?Set {name} in .env and publish again";
         if (isInUri)
         {
             return $"${{{UpdateEncodedCopy(name, publicDefault)}{requirement}}}";

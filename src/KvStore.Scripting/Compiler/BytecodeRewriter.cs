@@ -16,7 +16,6 @@ namespace KvStore.Scripting;
 /// A vararg function declares at most two parameters, and a prologue loads the rest, because the interpreter cannot
 /// call an iterator with fewer arguments than it declares. One that never uses <c>...</c> becomes an ordinary function.
 /// </item>
-/// <item><c>a:b()</c> copies and indexes <c>a</c>. The built-in instruction loses both if the stack grows.</item>
 /// <item>A <c>for</c> loop has its operands converted, unless they are numbers and its step is not 0.</item>
 /// </list>
 /// </remarks>
@@ -165,10 +164,6 @@ internal sealed class BytecodeRewriter(Prototype function, bool[] isOwnUpValue, 
                 break;
             case OpCode.VarArg:
                 CallVarArgOperator(a, resultCount: instruction.B - 1);
-                break;
-            case OpCode.Self:
-                Add(OpCode.Move, a + 1, instruction.B);
-                Add(OpCode.GetTable, a, a + 1, instruction.C);
                 break;
             case OpCode.TailCall when !_isOwnRegister[a] || function.LineDefined == 0: // A chunk does not recurse.
                 Add(OpCode.Call, a, instruction.B, 0);

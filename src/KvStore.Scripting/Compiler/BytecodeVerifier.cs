@@ -83,6 +83,10 @@ internal readonly struct BytecodeVerifier(Prototype function, int pc)
                 RequireRegisters(a, b);
                 RequireRegistersOrConstants(c);
                 break;
+            case OpCode.Self:
+                RequireRegisters(a + 1, b);
+                RequireRegistersOrConstants(c);
+                break;
             case OpCode.SetTabUp:
                 RequireUpValue(a);
                 RequireRegistersOrConstants(b, c);

@@ -13,20 +13,11 @@ internal static class CompileError
     /// <param name="chunkName">The name with which the source was compiled.</param>
     public static string Format(LuaCompileException e, string chunkName)
     {
-        // Lua-CSharp prints the token that it expected as a character with the token's internal number.
-        var expected = e.MainMessage[0] switch
-        {
-            '\u0102' => "'do'",
-            '\u0105' => "'end'",
-            '\u010B' => "'in'",
-            '\u0112' => "'then'",
-            '\u0114' => "'until'",
-            '\u011D' => "'<eof>'",
-            '\u011F' => "'<name>'",
-            '(' or ')' or '{' or '}' or ']' or '=' or ',' => $"'{e.MainMessage[0]}'",
-            var first => first.ToString(),
-        };
-        var message = expected + e.MainMessage[1..].Replace("Go levels", "syntax levels", StringComparison.Ordinal);
+        // Lua 5.1 quotes every token that it expects, and Lua-CSharp all but these.
+        var message = e.MainMessage
+            .Replace("<eof> expected", "'<eof>' expected", StringComparison.Ordinal)
+            .Replace("<name> expected", "'<name>' expected", StringComparison.Ordinal)
+            .Replace("Go levels", "syntax levels", StringComparison.Ordinal);
         var near = string.IsNullOrEmpty(e.NearToken) ? "" : $" near {SourceTranslator.RestoreNames(e.NearToken)}";
         return $"{CallSite.ShortenChunkName(chunkName)}:{e.Position.Line}: {message}{near}";
     }

@@ -114,7 +114,7 @@ internal readonly record struct CallSite(LuaClosure Function, int Pc)
             OpCode.GetUpVal => DescribeUpValue(write.B),
             OpCode.GetTabUp when Function.Proto.UpValues[write.B].Name == GlobalsName =>
                 new Variable("global", GetGlobalName(writePc)),
-            OpCode.GetTable when write.B == write.A + 1 => new Variable("method", GetKeyName(write.C)),
+            OpCode.Self => new Variable("method", GetKeyName(write.C)),
             OpCode.GetTable or OpCode.GetTabUp => new Variable("field", GetKeyName(write.C)),
             _ => null,
         };

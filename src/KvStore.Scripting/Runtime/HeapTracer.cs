@@ -12,8 +12,8 @@ internal sealed class HeapTracer
     public const int ValueBytes = 24;
     public const int InstructionBytes = 8;
     private const int StringBytes = 24;
-    private const int TableBytes = 120;
-    private const int AdapterBytes = 112;
+    private const int TableBytes = 128;
+    private const int AdapterBytes = 120;
     private const int HashSlotBytes = 56;
     private const int FunctionBytes = 200;
     private const int UpValueBytes = 64;

@@ -140,6 +140,11 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame, ScriptContex
             // This drops the stack trace, which would otherwise be copied again at every level of a deep recursion.
             throw e is LuaRuntimeException error ? LuaError.From(error, State) : e;
         }
+        catch (LuaStackOverflowException)
+        {
+            // Only an interpreter loop makes this an error that pcall can catch, and the call has not reached one.
+            throw OperatorError("stack overflow");
+        }
         finally
         {
             LuaInternals.CloseUpValues(State, top); // After an error, only those of the innermost call are closed.

@@ -20,7 +20,7 @@ internal sealed class LuaError(LuaValue value, CallSite? site) : LuaRuntimeExcep
             return error;
         }
 
-        // A script must not catch this, because it can come from the hook, which is then turned off.
+        // A script must not catch this, because it is a limit, and can leave a table half changed.
         if (e.InnerException is OutOfMemoryException)
         {
             throw new ScriptLimitException("OOM The node has no memory left for the script. Nothing was changed.");
@@ -71,6 +71,8 @@ internal sealed class LuaError(LuaValue value, CallSite? site) : LuaRuntimeExcep
                 return table.Type == LuaValueType.Table
                     ? null
                     : DescribeTypeError("index", table, site.DescribeOperand(0));
+            case OpCode.Self:
+                return DescribeTypeError("index", registers[instruction.B], site.DescribeOperand(0));
             case OpCode.Call or OpCode.TailCall or OpCode.TForCall:
                 return DescribeTypeError("call", registers[instruction.A], site.DescribeOperand(CallSite.Callee));
             case OpCode.Lt or OpCode.Le:

@@ -12,6 +12,7 @@ internal static class LuaInternals
     private static readonly FieldInfo HashPartField = FindField(typeof(LuaTable), "dictionary");
     private static readonly FieldInfo SlotsField = FindField(HashPartField.FieldType, "_entries");
     private static readonly FieldInfo UsedSlotsField = FindField(HashPartField.FieldType, "_count");
+    private static readonly FieldInfo FreedSlotsField = FindField(HashPartField.FieldType, "_freeCount");
     private static readonly FieldInfo KeyField = FindField(SlotsField.FieldType.GetElementType()!, "keyObject");
 
     /// <summary>Returns the slots for all but a table's array items, or null if it has never had one.</summary>
@@ -19,7 +20,9 @@ internal static class LuaInternals
     public static Array? GetHashSlots(LuaTable table, out int usedCount)
     {
         var hashPart = HashPartField.GetValue(table);
-        usedCount = (int)UsedSlotsField.GetValue(hashPart)!;
+
+        // An item that moves to the array part frees its slot.
+        usedCount = (int)UsedSlotsField.GetValue(hashPart)! - (int)FreedSlotsField.GetValue(hashPart)!;
         return (Array?)SlotsField.GetValue(hashPart);
     }
 
@@ -29,6 +32,10 @@ internal static class LuaInternals
     /// <summary>Makes a table use the fields of another. Neither may set a field afterwards.</summary>
     public static void ShareFields(LuaTable source, LuaTable target) =>
         HashPartField.SetValue(target, HashPartField.GetValue(source));
+
+    /// <summary>Returns where a table keeps the value of a key, or a null reference. The key must not be nil.</summary>
+    [UnsafeAccessor(UnsafeAccessorKind.Method)]
+    public static extern ref LuaValue FindValue(LuaTable table, LuaValue key);
 
     /// <summary>Reads a table. <c>TryRead</c> is generic, and compares types when it runs.</summary>
     [UnsafeAccessor(UnsafeAccessorKind.Method)]

@@ -57,7 +57,7 @@ internal sealed class AccessTable
         return IndexOf(bucket, hash) is >= 0 and var position ? new Slot(bucket[position]) : null;
     }
 
-    private static int IndexOf(Span<ulong> bucket, ulong hash)
+    private static int IndexOf(ReadOnlySpan<ulong> bucket, ulong hash)
     {
         for (var i = 0; i < bucket.Length; i++)
         {
@@ -70,7 +70,7 @@ internal sealed class AccessTable
         return -1;
     }
 
-    private static int FindLeastValuable(Span<ulong> bucket, long index, long nowMs, bool keepsFrequent)
+    private static int FindLeastValuable(ReadOnlySpan<ulong> bucket, long index, long nowMs, bool keepsFrequent)
     {
         var (position, lowestValue) = (0, long.MaxValue);
         for (var i = 0; i < bucket.Length && lowestValue > long.MinValue; i++)

@@ -55,7 +55,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     /// <param name="largeBytes">See <see cref="LargeDataTuner"/>. Tests lower it.</param>
     /// <exception cref="CorruptionException">The database is corrupt, or the disk cannot read it.</exception>
     /// <exception cref="DiskFullException">There is no room for the files that opening creates.</exception>
-    /// <exception cref="StorageException">The database is open in another process.</exception>
+    /// <exception cref="DatabaseLockedException">The database is open in another process.</exception>
     /// <exception cref="IOException">The directory cannot be used.</exception>
     /// <exception cref="UnauthorizedAccessException">The process has no access to the directory.</exception>
     public RocksDbEngine(

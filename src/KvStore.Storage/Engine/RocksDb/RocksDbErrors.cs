@@ -49,9 +49,11 @@ internal static class RocksDbErrors
             return exception;
         }
 
-        return new StorageException(Contains(error, "/LOCK")
-            ? $"The database in '{directory}' is open in another process. Stop that process first ({error})."
-            : $"The database in '{directory}' cannot be opened: {error}.");
+        // The lock file can also fail to open, as for lack of permission.
+        return Contains(error, "/LOCK") && !Contains(error, "open a file for lock")
+            ? new DatabaseLockedException(
+                $"The database in '{directory}' is open in another process. Stop that process first ({error}).")
+            : new StorageException($"The database in '{directory}' cannot be opened: {error}.");
     }
 
     private static bool Contains(string error, string text) => error.Contains(text, StringComparison.Ordinal);

@@ -12,6 +12,18 @@ internal static unsafe partial class RocksDbNative
 {
     private const string Library = "rocksdb";
 
+    // RocksDB's library has its own copy of libstdc++, but the loader shares the locale's facet IDs between that and
+    // the system's copy. Unless the system's is global, and so replaces the other entirely, RocksDB's streams drop all
+    // text from the first number on. `dotnet` links it globally, whereas an app host, such as that of a tool, does not.
+    static RocksDbNative()
+    {
+        const int LazyAndGlobal = 0x101; // RTLD_LAZY | RTLD_GLOBAL
+        if (OperatingSystem.IsLinux())
+        {
+            _ = OpenLibrary("libstdc++.so.6", LazyAndGlobal);
+        }
+    }
+
     /// <summary>Copies and frees a string that RocksDB has allocated, such as the error message of a call.</summary>
     /// <returns>Null for a null pointer, which is the error of a call that succeeded.</returns>
     /// <remarks>On Windows, the runtime's marshaller would free it with COM's allocator and not RocksDB's.</remarks>
@@ -356,4 +368,7 @@ internal static unsafe partial class RocksDbNative
 
     [LibraryImport(Library)]
     public static partial void rocksdb_iter_get_error(nint iterator, out nint error);
+
+    [LibraryImport("libdl.so.2", EntryPoint = "dlopen", StringMarshalling = StringMarshalling.Utf8)]
+    private static partial nint OpenLibrary(string name, int flags);
 }

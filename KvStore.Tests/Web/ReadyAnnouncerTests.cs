@@ -53,11 +53,21 @@ public sealed class ReadyAnnouncerTests
         Assert.Contains("the value of REDIS_PASSWORD", log, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task A_node_that_is_down_is_named()
+    {
+        var log = await AnnounceAsync(
+            ReadOptions(webToken: null), pollsWithoutLeader: 0, StubNodes.CreateNode("follower1", status: null));
+
+        Assert.Contains("KvStore is ready, but follower1 is down.", log, StringComparison.Ordinal);
+    }
+
     // At least 30 s of fake time pass between two polls.
-    private static async Task<string> AnnounceAsync(WebOptions options, int pollsWithoutLeader)
+    private static async Task<string> AnnounceAsync(
+        WebOptions options, int pollsWithoutLeader, params PolledNode[] followers)
     {
         var status = StubNodes.CreateStatus("leader", "leader", term: 1, lastIndex: 1) with { CommitIndex = 1 };
-        var ready = new ClusterStatus([StubNodes.CreateNode("leader", status)]);
+        var ready = new ClusterStatus([StubNodes.CreateNode("leader", status), .. followers]);
         var time = new FakeTimeProvider();
         var polls = 0;
         using var output = new StringWriter(CultureInfo.InvariantCulture);

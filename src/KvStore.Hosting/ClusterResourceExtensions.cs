@@ -1,11 +1,9 @@
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using KvStore.Client;
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 
 namespace KvStore.Hosting;
 
@@ -29,8 +27,6 @@ internal static class ClusterResourceExtensions
     private const int ContainerPrimaryRedisPort = 6390;
     private const int ContainerReaderPort = 6391;
     private const int ContainerPagePort = 8010;
-
-    private static readonly TimeSpan SlowStartTime = TimeSpan.FromSeconds(30);
 
     /// <summary>Adds, removes and updates nodes to match the number of followers and the data's location.</summary>
     internal static IResourceBuilder<KvStoreResource> UpdateNodes(this IResourceBuilder<KvStoreResource> cluster)
@@ -91,7 +87,8 @@ internal static class ClusterResourceExtensions
     internal static void AddPage(this IResourceBuilder<KvStoreResource> cluster)
     {
         var builder = cluster.ApplicationBuilder;
-        var dashboardUrl = builder.ExecutionContext.IsPublishMode ? null : GetDashboardUrl(builder.Configuration);
+        var isPublishMode = builder.ExecutionContext.IsPublishMode;
+        var dashboardUrl = isPublishMode ? null : ClusterAnnouncer.GetDashboardUrl(builder.Configuration);
         var token = builder.AddGeneratedSecret($"{cluster.Resource.Prefix}web-token");
         var page = new KvStorePageResource(cluster.Resource, token, Programs.Directory);
         cluster.Resource.Page = page;
@@ -101,10 +98,7 @@ internal static class ClusterResourceExtensions
             .WithPageCommands()
             .WithEnvironment("ASPIRE_DASHBOARD_URL", dashboardUrl ?? "")
             .WithEnvironment(context => context.EnvironmentVariables["WEB_TOKEN"] = token)
-            .WithEnvironment(context => AddOtherShardAddresses(cluster.Resource, context))
-            .OnResourceReady((_, ready, _) => OnPageReadyAsync(cluster.Resource, ready.Services));
-        cluster.OnResourceReady((_, ready, cancellationToken) =>
-            AnnounceAsync(cluster.Resource, ready.Services, cancellationToken));
+            .WithEnvironment(context => AddOtherShardAddresses(cluster.Resource, context));
     }
 
     /// <summary>
@@ -388,62 +382,5 @@ internal static class ClusterResourceExtensions
 
             return Task.CompletedTask;
         });
-    }
-
-    private static string? GetDashboardUrl(IConfiguration configuration) =>
-        configuration["ASPNETCORE_URLS"]?.Split(';')[0];
-
-    private static async Task AnnounceAsync(
-        KvStoreResource cluster, IServiceProvider services, CancellationToken cancellationToken)
-    {
-        var configuration = services.GetRequiredService<IConfiguration>();
-        var dashboard = GetDashboardUrl(configuration);
-        var token = configuration["AppHost:BrowserToken"];
-        var password = cluster.PasswordParameter;
-        var hasPassword = password is not null && await password.GetValueAsync(cancellationToken) is [_, ..];
-        var message = new ReadyMessage(
-            cluster.PrimaryEndpoint.Url,
-            cluster.HttpEndpoint.Url,
-            (await cluster.Page.LoginLink.GetValueAsync(cancellationToken))!,
-            dashboard is null || string.IsNullOrEmpty(token) ? dashboard : $"{dashboard}/login?t={token}",
-            (await cluster.PollAsync(cancellationToken)).Leader?.Status?.SimulatedLag)
-        {
-            ReaderUrl = cluster.ReaderEndpoint.Url,
-            PasswordSource = hasPassword ? $"the parameter {password!.Name}, which the dashboard shows" : null,
-            IsSharded = cluster.ShardName is not null,
-        };
-        services.GetRequiredService<ILoggerFactory>().CreateLogger(cluster.Name).LogInformation("{Message}", message);
-    }
-
-    private static async Task OnPageReadyAsync(KvStoreResource cluster, IServiceProvider services)
-    {
-        // The URL appears in the cluster's row in the dashboard.
-        var url = new UrlSnapshot("page", cluster.Page.HttpEndpoint.Url, IsInternal: false)
-        {
-            DisplayProperties = new("Cluster page"),
-        };
-        await services.GetRequiredService<ResourceNotificationService>()
-            .PublishUpdateAsync(cluster, state => state with { Urls = [url] });
-        _ = ReportSlowStartAsync(cluster, services); // Awaiting it would keep the page from becoming ready.
-    }
-
-    // Without the announcement, the terminal would have no link to the page that explains what is wrong.
-    private static async Task ReportSlowStartAsync(KvStoreResource cluster, IServiceProvider services)
-    {
-        var log = services.GetRequiredService<ILoggerFactory>().CreateLogger(cluster.Name);
-        var notifications = services.GetRequiredService<ResourceNotificationService>();
-        var ready = notifications
-            .WaitForResourceAsync(cluster.Name, update => update.Snapshot.HealthStatus == HealthStatus.Healthy);
-        if (await Task.WhenAny(ready, Task.Delay(SlowStartTime)) != ready)
-        {
-            notifications.TryGetCurrentState(cluster.Name, out var current);
-            var reasons = (current?.Snapshot.HealthReports ?? [])
-                .Where(report => report.Status == HealthStatus.Unhealthy)
-                .Select(report => $"{report.Description} ");
-            log.LogWarning(
-                "KvStore does not accept writes yet. {Reasons}See the cluster page: {Link}",
-                string.Concat(reasons),
-                await cluster.Page.LoginLink.GetValueAsync(CancellationToken.None));
-        }
     }
 }

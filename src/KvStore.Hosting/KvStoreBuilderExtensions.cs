@@ -37,6 +37,10 @@ public static class KvStoreBuilderExtensions
         };
         var cluster = builder.AddCluster(resource).WithLag(0, 0).WithRedisTls();
         cluster.AddPage();
+        if (builder.ExecutionContext.IsRunMode)
+        {
+            builder.AddBackgroundService(services => new ClusterAnnouncer(resource, services));
+        }
 
         // Validated at startup, because WithWriteQuorum and WithFollowers can be called in either order.
         builder.Eventing.Subscribe<BeforeStartEvent>((start, _) =>

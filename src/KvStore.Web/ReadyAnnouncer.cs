@@ -14,6 +14,8 @@ internal sealed class ReadyAnnouncer(
 
     public Func<bool> IsSharded { get; init; } = static () => false;
 
+    public Func<IEnumerable<string>> GetDownNodesOfOtherShards { get; init; } = static () => [];
+
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         if (options is not { PublicUrl: { } page, PrimaryUrl: { } http, PrimaryRedisUrl: { } redis })
@@ -42,10 +44,19 @@ internal sealed class ReadyAnnouncer(
             leader = getCluster().Leader?.Status;
         }
 
-        // This lets the nodes finish logging their election, so that the message stays in view.
-        await Task.Delay(PollInterval, time, stoppingToken);
+        // The first delay lets the nodes finish logging their election, so that the message stays in view.
+        var readyAt = time.GetTimestamp();
+        IReadOnlyList<string> downNodes;
+        do
+        {
+            await Task.Delay(PollInterval, time, stoppingToken);
+            downNodes = [.. getCluster().DownNodeIds, .. GetDownNodesOfOtherShards()];
+        }
+        while (downNodes.Count > 0 && time.GetElapsedTime(readyAt) < ReadyMessage.GracePeriod);
+
         output.WriteLine(new ReadyMessage(redis, http, pageLink, dashboardLink, leader.SimulatedLag)
         {
+            DownNodes = downNodes,
             ReaderUrl = options.ReaderUrl,
             PasswordSource = options.HasPassword ? "the value of REDIS_PASSWORD" : null,
             IsSharded = IsSharded(),

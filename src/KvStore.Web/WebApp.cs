@@ -53,6 +53,7 @@ internal static partial class WebApp
             return new ReadyAnnouncer(options, () => monitor.Current, TimeProvider.System, Console.Out)
             {
                 IsSharded = () => monitor.Shards is not null,
+                GetDownNodesOfOtherShards = provider.GetRequiredService<ShardMonitors>().GetDownNodes,
             };
         });
         builder.Services.AddRazorComponents()

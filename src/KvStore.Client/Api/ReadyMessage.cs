@@ -13,6 +13,12 @@ public sealed record ReadyMessage(string RedisUrl, string HttpUrl, string PageLi
     // The message goes to logs, so it does not have the password itself.
     private const string Placeholder = "PASSWORD";
 
+    /// <summary>How long to hold the message back for nodes that are still starting, once a quorum is up.</summary>
+    public static TimeSpan GracePeriod { get; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>The nodes without which the cluster has become ready.</summary>
+    public IReadOnlyList<string> DownNodes { get; init; } = [];
+
     /// <summary>The reader endpoint, without a password; null if there is none.</summary>
     public string? ReaderUrl { get; init; }
 
@@ -59,9 +65,15 @@ public sealed record ReadyMessage(string RedisUrl, string HttpUrl, string PageLi
             : $"{Environment.NewLine}  Password       Replace {Placeholder} with {PasswordSource}. "
                 + "In a URL, percent-encode it.";
         var reader = ReaderUrl is null ? "" : $"{Environment.NewLine}  Redis reader   {WithCredentials(ReaderUrl)}";
+        var headline = DownNodes switch
+        {
+            [] => "KvStore is ready.",
+            [var node] => $"KvStore is ready, but {node} is down. Its log says why.",
+            _ => $"KvStore is ready, but {string.Join(", ", DownNodes)} are down. Their logs say why.",
+        };
         return $"""
 
-            KvStore is ready.
+            {headline}
 
               Redis          {WithCredentials(RedisUrl)}
               Redis in .NET  {ConnectionString}{reader}

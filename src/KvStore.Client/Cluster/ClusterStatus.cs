@@ -34,6 +34,9 @@ public sealed class ClusterStatus
     /// <summary>The entries of <see cref="Nodes"/> in the list of members.</summary>
     public IEnumerable<MemberInfo> Members => Nodes.Select(node => node.Member);
 
+    /// <summary>The IDs of the members that did not respond, and to which no other node is connected.</summary>
+    public IReadOnlyList<string> DownNodeIds => [.. Nodes.Where(node => GetRole(node) is null).Select(node => node.Id)];
+
     /// <summary>The leader, or null if there is none or it did not respond.</summary>
     public PolledNode? Leader => _namedLeader is { IsLeader: true } ? _namedLeader : null;
 

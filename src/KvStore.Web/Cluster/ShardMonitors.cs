@@ -16,6 +16,10 @@ internal sealed class ShardMonitors(ClusterMonitor own, NodeClient client, IConf
     public ClusterMonitor? Find(string? shard) =>
         shard == own.Shards?.Self ? own : _others.FirstOrDefault(other => other.Key.Shard == shard).Value;
 
+    /// <summary>Returns the nodes of the further shards that are down, such as shard2-leader. Thread-safe.</summary>
+    public IEnumerable<string> GetDownNodes() =>
+        _others.SelectMany(other => other.Value.Current.DownNodeIds, (other, id) => $"{other.Key.Shard}-{id}");
+
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         try

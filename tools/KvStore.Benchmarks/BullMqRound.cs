@@ -25,35 +25,32 @@ internal static class BullMqRound
         string hashTag = "")
     {
         var script = Path.Combine(AppContext.BaseDirectory, "bullmq.js");
-        using var process = Start(new ProcessStartInfo("node", [script, $"{port}", $"{jobCount}", hashTag, mode])
+        var startInfo = new ProcessStartInfo("node", [script, $"{port}", $"{jobCount}", hashTag, mode])
         {
             RedirectStandardOutput = true,
             RedirectStandardError = true,
             Environment = { ["NODE_PATH"] = Path.GetFullPath(nodeModules) },
-        });
-        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        timeout.CancelAfter(Timeout);
-        await using var killer = timeout.Token.Register(process.Kill);
-        var output = await Task.WhenAll(
-            process.StandardOutput.ReadToEndAsync(cancellationToken),
-            process.StandardError.ReadToEndAsync(cancellationToken));
-        await process.WaitForExitAsync(cancellationToken);
-        if (process.ExitCode != 0)
-        {
-            var reason = timeout.IsCancellationRequested ? $"It took over {Timeout.TotalSeconds} s." : output[1];
-            throw new AnalysisException($"BullMQ failed. {reason}");
-        }
-
-        var figures = Array.ConvertAll(output[0].Split(' '), text => double.Parse(text, CultureInfo.InvariantCulture));
+        };
+        var output = await RunAsync(startInfo, cancellationToken);
+        var figures = Array.ConvertAll(output.Split(' '), text => double.Parse(text, CultureInfo.InvariantCulture));
         var latency = SampleStatistics.Compute(figures.Skip(1));
         return new Measurement(jobCount, jobCount / figures[0], latency.Median, latency.P99);
     }
 
-    private static Process Start(ProcessStartInfo startInfo)
+    private static async Task<string> RunAsync(ProcessStartInfo startInfo, CancellationToken cancellationToken)
     {
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        timeout.CancelAfter(Timeout);
         try
         {
-            return Process.Start(startInfo)!;
+            var result = await Process.RunAndCaptureTextAsync(startInfo, timeout.Token);
+            return result.ExitStatus.ExitCode == 0
+                ? result.StandardOutput
+                : throw new AnalysisException($"BullMQ failed. {result.StandardError}");
+        }
+        catch (OperationCanceledException e) when (!cancellationToken.IsCancellationRequested)
+        {
+            throw new AnalysisException($"BullMQ failed. It took over {Timeout.TotalSeconds} s.", e);
         }
         catch (Win32Exception e)
         {

@@ -66,8 +66,9 @@ internal sealed class NewMemberBenchmark(IAnsiConsole console, BenchSettings set
         {
             var file = Path.Combine(folder.FullName, "dump.rdb");
             var start = Stopwatch.GetTimestamp();
-            using var tool = Process.Start(ToolProgram, ["export", file, "--node", $"{cluster.Nodes[0]}"]);
-            await tool.WaitForExitAsync(CancellationToken.None); // It receives Ctrl+C too.
+            string[] arguments = ["export", file, "--node", $"{cluster.Nodes[0]}"];
+            var tool = await Process.RunAsync(ToolProgram, arguments, cancellationToken: cancellationToken);
+            cancellationToken.ThrowIfCancellationRequested();
             return tool.ExitCode == 0
                 ? Stopwatch.GetElapsedTime(start).TotalSeconds
                 : throw new AnalysisException("The export has failed.");

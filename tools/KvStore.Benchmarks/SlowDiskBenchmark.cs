@@ -80,8 +80,9 @@ internal sealed class SlowDiskBenchmark(IAnsiConsole console, BenchSettings sett
         var library = Path.Combine(directory, "slow-fsync.so");
         try
         {
-            using var compiler = Process.Start("cc", ["-shared", "-fPIC", "-O2", "-o", library, source]);
-            await compiler.WaitForExitAsync(cancellationToken);
+            string[] arguments = ["-shared", "-fPIC", "-O2", "-o", library, source];
+            var compiler = await Process.RunAsync("cc", arguments, cancellationToken: cancellationToken);
+            cancellationToken.ThrowIfCancellationRequested();
             return compiler.ExitCode == 0 ? library : throw new AnalysisException($"cc could not compile {source}.");
         }
         catch (Win32Exception e)

@@ -52,15 +52,10 @@ public sealed class ServerProcess : IDisposable
     {
         try
         {
-            var startInfo = new ProcessStartInfo(program, "--version")
-            {
-                RedirectStandardOutput = true,
-                RedirectStandardError = true,
-            };
-            using var process = Process.Start(startInfo)!;
+            var result = Process.RunAndCaptureText(program, ["--version"]);
 
             // The output looks like "Redis server v=7.0.15…", "etcd Version: 3.4.16…" or "GarnetServer 2.2.13…".
-            var output = process.StandardOutput.ReadToEnd() + process.StandardError.ReadToEnd();
+            var output = result.StandardOutput + result.StandardError;
             return Regex.Replace(output, @"^(\w[a-z]+)\D+([\d.]+).*", "$1 $2", RegexOptions.Singleline);
         }
         catch (Win32Exception)

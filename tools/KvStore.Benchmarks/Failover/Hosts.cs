@@ -18,12 +18,10 @@ internal sealed class Hosts(int count, bool hasNamespaces) : IDisposable
     /// <exception cref="AnalysisException">The script has failed.</exception>
     public static void Run(string script)
     {
-        using var shell = Process.Start(new ProcessStartInfo("sh", ["-ec", script]) { RedirectStandardError = true })!;
-        var error = shell.StandardError.ReadToEnd();
-        shell.WaitForExit();
-        if (shell.ExitCode != 0)
+        var shell = Process.RunAndCaptureText("sh", ["-ec", script]);
+        if (shell.ExitStatus.ExitCode != 0)
         {
-            throw new AnalysisException($"'{script.Split('\n')[0]}' failed: {error.Trim()}");
+            throw new AnalysisException($"'{script.Split('\n')[0]}' failed: {shell.StandardError.Trim()}");
         }
     }
 

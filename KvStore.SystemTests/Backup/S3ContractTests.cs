@@ -18,9 +18,9 @@ public abstract class S3ContractTests(S3Server server) : BackupTargetContract
         variables[name] = value;
         using var target = BackupTarget.Create(_url, variables.GetValueOrDefault);
 
-        await AssertFailsAsync(target.ListAsync("", default), expected);
-        await AssertFailsAsync(target.GetAsync("object", default), expected);
-        await AssertFailsAsync(target.PutAsync("object", new byte[5_000_000], default), expected);
+        await AssertFailsAsync(target.ListAsync("", TestRun.Token), expected);
+        await AssertFailsAsync(target.GetAsync("object", TestRun.Token), expected);
+        await AssertFailsAsync(target.PutAsync("object", new byte[5_000_000], TestRun.Token), expected);
     }
 
     [Fact]
@@ -28,8 +28,8 @@ public abstract class S3ContractTests(S3Server server) : BackupTargetContract
     {
         using var target = BackupTarget.Create("s3://missing/prefix", server.Variables.GetValueOrDefault);
 
-        await AssertFailsAsync(target.ListAsync("", default), "has no bucket 'missing'");
-        await AssertFailsAsync(target.GetAsync("object", default), "has no bucket 'missing'");
+        await AssertFailsAsync(target.ListAsync("", TestRun.Token), "has no bucket 'missing'");
+        await AssertFailsAsync(target.GetAsync("object", TestRun.Token), "has no bucket 'missing'");
     }
 
     private protected override IBackupTarget CreateTarget(string name) =>

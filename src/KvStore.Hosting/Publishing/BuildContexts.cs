@@ -46,14 +46,20 @@ internal static class BuildContexts
             // By default, a file-based app becomes a native program for this machine, which `dotnet` cannot run.
             .. metadata.IsFileBasedApp ? ["-p:PublishAot=false"] : Array.Empty<string>(),
         ];
-        var start = new ProcessStartInfo("dotnet", arguments) { WorkingDirectory = Path.GetDirectoryName(path) };
-        var result = await Process.RunAsync(start, cancellationToken);
+        var start = new ProcessStartInfo("dotnet", arguments)
+        {
+            WorkingDirectory = Path.GetDirectoryName(path),
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
+        var result = await Process.RunAndCaptureTextAsync(start, cancellationToken);
         cancellationToken.ThrowIfCancellationRequested();
-        if (result.ExitCode != 0)
+        if (result.ExitStatus.ExitCode != 0)
         {
             throw new DistributedApplicationException(
-                $"`dotnet publish {path} -p:UseAppHost=false` failed. Fix the errors that it reports, or give "
-                + $"'{project.Name}' a Dockerfile and call PublishAsDockerFile.");
+                $"`dotnet publish {path} -p:UseAppHost=false` failed. Fix these errors, or give "
+                + $"'{project.Name}' a Dockerfile and call PublishAsDockerFile.{Environment.NewLine}"
+                + result.StandardOutput + result.StandardError);
         }
 
         var properties = JsonNode.Parse(await File.ReadAllTextAsync(resultPath, cancellationToken))!["Properties"]!;

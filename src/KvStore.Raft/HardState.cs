@@ -43,4 +43,11 @@ public sealed record HardState(
     /// </summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsStartupWriteQuorumChosen { get; init; }
+
+    /// <summary>
+    /// Whether this node, while its log was empty, has learned that its cluster has committed an entry. It must then
+    /// not bootstrap another (Rule 11).
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool HasLearnedOfCommit { get; init; }
 }

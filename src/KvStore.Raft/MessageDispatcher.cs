@@ -34,6 +34,7 @@ internal sealed class MessageDispatcher(
         peer.CommitIndex = message.CommitIndex;
         if (membership.Admit(peer, message) && (IsExemptFromTermCheck(message) || CheckTerm(peer, message)))
         {
+            state.ObservePeerCommit(message.ClusterId == state.ClusterId ? message.CommitIndex : 0);
             state.Follower?.ObserveTerm(peer, message.Term);
             Dispatch(peer, message);
         }

@@ -65,6 +65,9 @@ internal sealed class RaftState(
     /// <inheritdoc cref="HardState.IsStartupWriteQuorumChosen"/>
     public bool IsStartupWriteQuorumChosen { get; set; } = hardState.IsStartupWriteQuorumChosen;
 
+    /// <inheritdoc cref="HardState.HasLearnedOfCommit"/>
+    public bool HasLearnedOfCommit { get; private set; } = hardState.HasLearnedOfCommit;
+
     /// <summary>Whether the next <see cref="Ready"/> must include the <see cref="HardState"/>.</summary>
     public bool IsHardStateDirty { get; set; }
 
@@ -271,6 +274,16 @@ internal sealed class RaftState(
         return true;
     }
 
+    /// <summary>Notes the commit index of another node of this cluster.</summary>
+    public void ObservePeerCommit(long index)
+    {
+        if (LastIndex == 0 && index > 0 && !HasLearnedOfCommit)
+        {
+            HasLearnedOfCommit = true;
+            IsHardStateDirty = true;
+        }
+    }
+
     /// <summary>Advances the commit index. A lower index is ignored.</summary>
     public void CommitTo(long index)
     {
@@ -293,6 +306,7 @@ internal sealed class RaftState(
             Configs = [.. Log.Configs],
             RemovedAt = Roster.RemovedAt,
             IsStartupWriteQuorumChosen = IsStartupWriteQuorumChosen,
+            HasLearnedOfCommit = HasLearnedOfCommit,
         };
     }
 

@@ -212,6 +212,39 @@ public sealed class GrayFailureTests
         Assert.NotEqual("leader", cluster.Leader);
     }
 
+    // Seed 282275199: each of its campaigns binds the voters, who are too far apart to elect another in between.
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    public void A_preferred_leader_that_crashes_in_every_campaign_lets_another_node_lead(int seed)
+    {
+        var cluster = new Scenario(seed: seed);
+        var preferred = cluster.World.GetMachine("leader");
+        cluster.Crash("follower5");
+        cluster.World.Network.MinDelayMs = 250;
+        cluster.World.Network.MaxDelayMs = 300;
+        cluster.Wait(5);
+        var campaignCount = 0;
+        cluster.World.Network.Filter = (from, to, message) =>
+        {
+            if ((from, to) is ("leader", "follower1") && message is RequestVote)
+            {
+                campaignCount++;
+                cluster.World.Time.Schedule(TimeSpan.FromSeconds(0.35), preferred.Restart);
+            }
+
+            // No other node gets a vote until the crash loop is under way.
+            return message is not PreVote || from == "leader" || campaignCount >= 3;
+        };
+        preferred.Restart();
+        cluster.WaitUntil(() => campaignCount == 3);
+
+        cluster.AssertWritesResume();
+
+        Assert.Equal(3, campaignCount);
+    }
+
     [Fact]
     public void A_node_that_starts_during_an_election_does_not_depose_the_winner()
     {

@@ -280,6 +280,24 @@ public sealed class MembershipScenarioTests
         AssertMembers(cluster, "leader", "follower3");
     }
 
+    // Seed 282274700: every log ends up empty, but the first node has been probed by the second leader.
+    [Fact]
+    public void A_cluster_whose_leaders_lose_their_disks_before_the_first_commit_is_bootstrapped_again()
+    {
+        var cluster = new Scenario(nodeCount: 5, prepare: world => world.Network.Filter = (from, to, message) =>
+            message is not EntriesMessage { Count: > 0 } || (from, to) is ("leader", "follower2"));
+        cluster.WaitUntil(() => cluster.LastIndexOf("follower2") == 1);
+        cluster.RestartWithEmptyDisk("leader");
+        cluster.WaitUntil(() => cluster.GetRaft("leader").LeaderId == "follower2");
+        cluster.Wait(0.1);
+        cluster.RestartWithEmptyDisk("follower2");
+        Assert.All(cluster.World.Machines, machine => Assert.Equal(0, cluster.LastIndexOf(machine.Name)));
+
+        cluster.Heal();
+
+        cluster.AssertWritesResume();
+    }
+
     [Fact]
     public void A_node_that_missed_a_change_follows_a_leader_that_it_has_never_heard_of()
     {

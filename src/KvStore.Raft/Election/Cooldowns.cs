@@ -6,30 +6,42 @@ namespace KvStore.Raft;
 /// </summary>
 internal sealed class Cooldowns(RaftState state)
 {
-    // A node may have campaigned many times in one outage, but has caused at most that outage.
+    // Long enough for another node to be elected on a fast network.
+    private static readonly TimeSpan HeadStart = 2 * ElectionTimer.NoLeaderTimeout;
+
+    // A node may have lost many campaigns in one outage, but has caused at most that outage.
     private readonly HashSet<Peer> _failedSinceLastLeader = [];
+
+    // A candidate that crashes, however, prolongs the outage each time.
+    private readonly HashSet<(Peer Peer, long Term)> _disconnectedSinceLastLeader = [];
 
     private Peer? Claimant => state.Follower?.Leader ?? state.Roster.Find(state.VotedFor);
 
     /// <summary>Notes that some node leads, which ends the outage.</summary>
-    public void OnLeaderKnown() => _failedSinceLastLeader.Clear();
+    public void OnLeaderKnown()
+    {
+        _failedSinceLastLeader.Clear();
+        _disconnectedSinceLastLeader.Clear();
+    }
 
     /// <summary>Counts a failure of the term's leader or candidate, unless it has made way for a failback.</summary>
     /// <param name="successorId">The node that has started the next term, or has told this node of it.</param>
     public void OnTermEnding(string successorId)
     {
-        if (successorId != state.PreferredLeaderId || !state.HasActiveLeader)
+        var isFailback = successorId == state.PreferredLeaderId && state.HasActiveLeader;
+        if (!isFailback && Claimant is { } peer && _failedSinceLastLeader.Add(peer))
         {
-            RecordFailureOfClaimant();
+            RecordFailure(peer);
         }
     }
 
     /// <summary>Counts a failure if the peer leads, or has this node's vote.</summary>
     public void OnDisconnected(Peer peer)
     {
-        if (peer == Claimant)
+        if (peer == Claimant && _disconnectedSinceLastLeader.Add((peer, state.Term)))
         {
-            RecordFailureOfClaimant();
+            _failedSinceLastLeader.Add(peer);
+            RecordFailure(peer);
         }
     }
 
@@ -52,11 +64,14 @@ internal sealed class Cooldowns(RaftState state)
     public bool IsCoolingDown(Peer peer, TimeSpan limit) =>
         state.Now < peer.CooldownEndsAt && state.Now - peer.FailedAt < limit;
 
-    private void RecordFailureOfClaimant()
+    /// <summary>
+    /// Returns whether a peer's pre-votes are refused, so that another node can win. That lasts only for the start of
+    /// its cooldown, because it may be the only one that can.
+    /// </summary>
+    public bool MustLetOthersGoFirst(Peer peer)
     {
-        if (Claimant is { } peer && _failedSinceLastLeader.Add(peer))
-        {
-            RecordFailure(peer);
-        }
+        // If it has been elected and lost again, the others need more time than they have had.
+        var isInCrashLoop = _disconnectedSinceLastLeader.Count(lost => lost.Peer == peer) > 1;
+        return IsCoolingDown(peer, isInCrashLoop ? 2 * HeadStart : HeadStart);
     }
 }

@@ -30,12 +30,10 @@ internal sealed class PreVoting(
 
     // Rule 11: only the first node in NODES may campaign with nothing but a bootstrap configuration in its log.
     // Otherwise another node could activate that cluster while the first, having lost its disk, bootstraps a second.
-    private bool IsBootstrapNode =>
-        !state.BelongsToCluster && !ReplacesStore && state.BootstrapNodeId == state.Options.NodeId && !HasForeignConfig;
-
-    // This node's own bootstrap lists its store. Any other configuration came in a leader's probe, so a cluster exists.
-    private bool HasForeignConfig =>
-        state.Log.ConfigAt(state.LastIndex) is { } config && config.GetStoreId(state.Options.NodeId) != state.StoreId;
+    private bool IsBootstrapNode => state.BootstrapNodeId == state.Options.NodeId
+        && !state.BelongsToCluster
+        && !state.HasLearnedOfCommit
+        && !ReplacesStore;
 
     // Rule 20: however empty such a store is, the cluster of the damaged one exists.
     private bool ReplacesStore => state.StoreState != StoreState.Normal;
@@ -125,7 +123,7 @@ internal sealed class PreVoting(
         var couldVote = !state.HasActiveLeader
             && !election.IsAwaitingOutcome
             && state.IsStoreListed
-            && !state.Cooldowns.IsCoolingDown(peer, limit: 2 * ElectionTimer.NoLeaderTimeout)
+            && !state.Cooldowns.MustLetOthersGoFirst(peer)
             && !membership.IsFormerMember(peer, request.LastPosition);
         var isUpToDate = election.IsUpToDate(request.LastPosition);
         if (couldVote && isUpToDate)

@@ -48,16 +48,12 @@ internal sealed class RelayAttachment(
 
     /// <summary>Handles a <see cref="RelayHandshake"/> on a stream of a tunnel.</summary>
     /// <returns>Null if the handshake is refused, in which case the connection closes after an error reply.</returns>
-    public static async ValueTask<RelayAttachment?> TryAcceptAsync(
+    public static RelayAttachment? TryAccept(
         RedisConnection connection, TunnelStream stream, Arguments request, RelayHandover handover)
     {
         RelayHandshake handshake;
         try
         {
-            // Without heartbeats, a write could wait forever for the delivery of earlier replies.
-            CommandException.ThrowIf(
-                await stream.Tunnel.LacksHeartbeatsAsync(),
-                "ERR The proxy is too old for the nodes: upgrade it to their release.");
             handshake = RelayHandshake.Parse(request);
         }
         catch (CommandException e)

@@ -58,16 +58,6 @@ internal sealed class Handshaker(
     /// <remarks>Both ends of a connection check, because the older one may not know that it is too old.</remarks>
     public string? ValidateFormat(Handshake peer, string peerId)
     {
-        // A node that replays the log of an upgraded cluster passes through older formats, and one that has no
-        // configuration yet reports 0. So only an empty node refuses a peer for the format of its data.
-        var wouldJoinOlderCluster = nodeStatus.Current.ClusterId is null
-            && peer is { ClusterId: not null, WrittenFormat: > 0 and < FormatVersions.Oldest };
-        if (peer.Format < FormatVersions.Oldest || wouldJoinOlderCluster)
-        {
-            return $"{peerId} has format {peer.WrittenFormat}, and {options.NodeId} needs format "
-                + $"{FormatVersions.Oldest}: see docs/how-to/upgrade.md#older-builds.";
-        }
-
         if (peer.Format < FormatVersions.OldestPeer)
         {
             return $"{peerId} runs a release that is too old to share a cluster with {options.NodeId}: stop all nodes "

@@ -132,7 +132,7 @@ internal sealed partial class JoinService(
                     $"{name} refused this node's credentials: give it the cluster's CLUSTER_SECRET or, if the cluster "
                     + "has none, its REDIS_PASSWORD.",
                 HttpStatusCode.NotFound =>
-                    $"{name} cannot add members: check the address in JOIN, and upgrade every node of the cluster.",
+                    $"{name} cannot add members: check the address in JOIN.",
                 _ => $"{name} answered: {e.Message}",
             };
         }

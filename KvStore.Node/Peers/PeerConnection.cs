@@ -21,7 +21,7 @@ internal sealed class PeerConnection(
     private const int MaxPendingPublicationBytes = 4 << 20; // Small, because log entries queue behind publications.
     private const int MaxRetainedBufferBytes = 1 << 20;
 
-    // A failed machine does not close its connections, and followers before format 8 send each other nothing.
+    // A failed machine does not close its connections, so an idle connection must show that it works.
     private static readonly TimeSpan KeepAliveInterval = TimeSpan.FromSeconds(2);
 
     private static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(20);

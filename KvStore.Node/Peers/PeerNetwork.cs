@@ -5,7 +5,7 @@ namespace KvStore.Node.Peers;
 /// <summary>Sends the replica's messages over the connections that the peers have at the moment.</summary>
 internal sealed class PeerNetwork(PeerDirectory peers) : IPeerNetwork
 {
-    // Longer than the time between the heartbeats of any release.
+    // Several heartbeat intervals.
     private static readonly TimeSpan LeaderSilence = TimeSpan.FromSeconds(1.25);
 
     private string? _leaderId;

@@ -280,7 +280,7 @@ internal sealed partial class ShardMonitor(
         var isEmpty = true;
         var command = new PendingCommand(key: [], time.GetTimestamp())
         {
-            Execute = txn => isEmpty = txn.Source.Format < FormatVersions.ShardIdentity || txn.TryAssignSlots(map),
+            Execute = txn => isEmpty = txn.TryAssignSlots(map),
             RequiresCommit = true,
         };
         await context.Replica.Executor.SubmitAsync(command);

@@ -260,24 +260,21 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime
         await Cluster.StartAsync();
 
         await RunAsync(Verify, "data-");
-        await Eventually.IsTrueAsync(
-            "a format with limits", async () => await SendToLeaderAsync("CONFIG SET maxmemory 1gb") == "+OK");
+        Assert.Equal("+OK", await SendToLeaderAsync("CONFIG SET maxmemory 1gb"));
         await RunAsync(Create, "new-");
         await Cluster.WaitForConvergenceAsync();
     }
 
     [Fact]
-    public async Task The_nodes_and_proxies_of_the_oldest_release_are_refused()
+    public async Task A_node_of_a_release_before_the_last_is_refused()
     {
         Cluster.Nodes.ToList().ForEach(node => node.Build = ThisBuild);
         await Cluster.StartAsync();
-        await using var proxy = await Cluster.StartProxyAsync(Prerequisites.Releases[FormatVersions.Oldest]);
-        Assert.StartsWith("-ERR The proxy is too old", await proxy.ExecuteAsync("PING"));
 
         var outdated = Cluster.Followers[0];
         await outdated.KillAsync();
         outdated.DeleteData();
-        outdated.Build = Prerequisites.Releases[FormatVersions.Oldest];
+        outdated.Build = Prerequisites.Releases.Values.ElementAt(^2);
         Cluster.Start(outdated);
 
         await Cluster.Log.WaitForAsync("too old to share a cluster");

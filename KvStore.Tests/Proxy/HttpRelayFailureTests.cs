@@ -298,7 +298,6 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
         {
             if (context.Request.Path == "/")
             {
-                context.Response.Headers[NodeInfo.ReceiptsHeaderName] = "1";
                 context.Response.Headers[NodeInfo.WriteTimeoutHeaderName] = _isSupported ? "600000" : null;
                 return context.Response.WriteAsync(_status);
             }

@@ -59,23 +59,6 @@ public sealed class SnapshotSendTests
         Assert.Equal(isSuspended, peer.Snapshot!.IsSuspended);
     }
 
-    /// <summary>Seed 1523504: the quorum waited 35 s for a transfer of a few chunks.</summary>
-    [Theory]
-    [InlineData(20, 10, true)]
-    [InlineData(10_000, 10, false)]
-    [InlineData(1_000_000, 70, true)]
-    public void A_peer_that_cannot_resume_is_waited_for_the_longer_the_more_it_would_lose(
-        int receivedCount, int outageSeconds, bool isSuspended)
-    {
-        var (transfer, peer) = CreateSender(runSeconds: 20, outageSeconds);
-        peer.Format = FormatVersions.ReadReplicas - 1;
-        peer.Snapshot!.ReceivedChunkCount = receivedCount;
-
-        transfer.CheckTransfers();
-
-        Assert.Equal(isSuspended, peer.Snapshot.IsSuspended);
-    }
-
     [Theory]
     [InlineData(50, true)]
     [InlineData(70, false)]
@@ -98,7 +81,6 @@ public sealed class SnapshotSendTests
         state.Roster.Update();
         state.Now = TimeSpan.FromSeconds(runSeconds + outageSeconds);
         var peer = state.Roster.All.Single();
-        peer.Format = FormatVersions.ReadReplicas;
         peer.LastChunkNumber = SentCount - 1;
         peer.Snapshot = new OutgoingSnapshot(index: 1, id: 7, startedAt: TimeSpan.Zero)
         {

@@ -134,8 +134,6 @@ public sealed class RestoredShardAdviceTests : ShardDisasterTestBase
         await First.RestartAsync(First, empty);
         await empty.GetMapAsync();
 
-        stub.Response = new("/admin/shard/lost-slots", HttpStatusCode.NotFound); // As in the previous release.
-        (await First.RunToolAsync(Recover, TestRun.Token)).AssertError(1, "Upgrade all nodes");
         stub.Response = new("/admin/shard/lost-slots", HttpStatusCode.NoContent); // As if it were wiped once more.
         (await First.RunToolAsync(Recover, TestRun.Token)).AssertError(1, "Run the command again for the new plan");
         stub.Response = new("/admin/shard", HttpStatusCode.ServiceUnavailable); // As without a quorum.

@@ -162,33 +162,13 @@ public sealed class SlotMoveClockTests : SlotMoveTestBase
     }
 
     [Fact]
-    public async Task Slots_move_between_different_cluster_times_once_the_upgrade_is_finished()
-    {
-        await StartAheadAsync(Target);
-        await RunAsync(Source, $"SET a v PX {HourMs}");
-        await JoinAsync();
-        StopsAt = response =>
-        {
-            response.Format = FormatVersions.Sharding;
-            return false;
-        };
-
-        Assert.Contains("Finish the upgrade", (await AddAsync()).Error);
-
-        StopsAt = _ => false;
-        (await AddAsync()).AssertSuccess();
-        Assert.InRange(await ReadLastNumberAsync("PTTL a"), HourMs / 2, HourMs);
-    }
-
-    [Fact]
-    public async Task Expiry_times_stay_the_same_during_an_upgrade_if_the_clocks_nearly_agree()
+    public async Task Expiry_times_stay_the_same_if_the_clocks_nearly_agree()
     {
         await RunAsync(Source, "SET a v PXAT 9000000000000");
         var target = Target.Nodes.Leader.Services.GetRequiredService<MoveContext>();
         StopsAt = response =>
         {
-            response.Format = FormatVersions.Sharding;
-            response.TimeMs = target.Replica.NowMs - 900;
+            response.TimeMs = target.Replica.NowMs - 400;
             return false;
         };
 

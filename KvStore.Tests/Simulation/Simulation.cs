@@ -213,7 +213,7 @@ internal static class Simulation
         var isUpgrading = plan.Seed % 4 == 0 && plan.ShardCount == 1;
         foreach (var machine in world.Members)
         {
-            var format = world.Random.Next(FormatVersions.Oldest, FormatVersions.Latest + 1);
+            var format = world.Random.Next(FormatVersions.OldestPeer, FormatVersions.Latest + 1);
             machine.Format = isUpgrading ? format : FormatVersions.Latest;
         }
     }

@@ -39,7 +39,7 @@ public sealed class ReadShareTrackerTests
     private static PolledNode CreateNode(string id, long? reads)
     {
         var status = StubNodes.CreateStatus("follower", leader: null, term: 1, lastIndex: 0);
-        return StubNodes.CreateNode(id, reads is null ? null : status with { ClientReads = reads });
+        return StubNodes.CreateNode(id, reads is null ? null : status with { ClientReads = reads.Value });
     }
 
     private void Observe(int second, long? a, long? b) => _tracker.Update(

@@ -91,7 +91,6 @@ public sealed class NodeClient(HttpMessageInvoker http)
             info?.Version = headers.TryGetValues(NodeInfo.VersionHeaderName, out var version) ? $"{version}" : null;
             info?.IsUnplannedLeader = headers.Contains(NodeInfo.UnplannedHeaderName);
             var readers = headers.TryGetValues(NodeInfo.ReadersHeaderName, out var listed) ? $"{listed}" : null;
-            info?.SupportsReaders = readers is not null;
             info?.ReadableFollowers =
                 readers is ['[', .. var ids, ']'] ? ids.Split(',', StringSplitOptions.RemoveEmptyEntries) : null;
             info?.RedisListener = RedisListenerInfo.Parse(response.Headers);

@@ -38,8 +38,8 @@ public sealed record HardState(
     public LogPosition? RemovedAt { get; init; }
 
     /// <summary>
-    /// Whether the operator is known to have chosen the write quorum in <see cref="StartupSettings"/>. Earlier releases
-    /// record their default like a chosen value, and drop this property.
+    /// Whether the operator is known to have chosen the write quorum in <see cref="StartupSettings"/>. A store of
+    /// format 5 records the default like a chosen value, and lacks this property.
     /// </summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsStartupWriteQuorumChosen { get; init; }

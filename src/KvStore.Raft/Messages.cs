@@ -86,7 +86,7 @@ public sealed record VoteResponse(bool IsGranted, bool IsLearner) : Message
 /// </summary>
 public sealed record TimeoutNow : Message
 {
-    /// <summary>Why the leader transfers leadership; null from a release before format 8.</summary>
+    /// <summary>Why the leader transfers leadership.</summary>
     public LeaderChange? Change { get; init; }
 }
 
@@ -101,7 +101,7 @@ public sealed record TimeoutNow : Message
 public sealed record Probe(
     IReadOnlyList<TermStart> Terms, long LastIndex, long Number, bool HasMajority, ClusterConfig? Config) : Message
 {
-    /// <summary>Why the sender has become the leader; null from a release before format 8.</summary>
+    /// <summary>Why the sender has become the leader.</summary>
     public LeaderChange? Change { get; init; }
 }
 
@@ -153,7 +153,7 @@ public sealed record AppendEntries(
     /// <summary>Asks for a lease from this time on the leader's monotonic clock; 0 for no request (Rule 17).</summary>
     public long LeaseRequestMs { get; init; }
 
-    /// <summary>The length of that lease; 0 from a release before format 8, which counts on the longest.</summary>
+    /// <summary>The length of that lease.</summary>
     public int LeaseDurationMs { get; init; }
 
     /// <summary>The leader's <see cref="RaftNode.Health"/>.</summary>
@@ -205,7 +205,7 @@ public sealed record AppendResponse(long MatchIndex, long VisibleIndex, IReadOnl
     /// <summary>The latest <see cref="AppendEntries.LeaseRequestMs"/> that the follower has granted.</summary>
     public long LeaseRequestMs { get; init; }
 
-    /// <summary>The length in that request; 0 from a release before format 8, which grants the longest.</summary>
+    /// <summary>The length in that request.</summary>
     public int LeaseDurationMs { get; init; }
 
     /// <summary>Whether the follower's store is damaged. This asks for a <see cref="RebuildGrant"/>.</summary>

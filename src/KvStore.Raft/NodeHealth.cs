@@ -4,9 +4,7 @@ namespace KvStore.Raft;
 /// What one node's driver tells another's. The protocol carries it between the leader and each follower, and never
 /// reads it: the decisions that depend on it are the driver's.
 /// </summary>
-/// <param name="IsUnfitToLead">
-/// From a follower: whether it cannot serve its clients, or before format 8 has a very slow disk (Rule 13).
-/// </param>
+/// <param name="IsUnfitToLead">From a follower: whether it cannot serve its clients (Rule 13).</param>
 /// <param name="HeadroomBytes">
 /// From a follower: the size of the entries after its match index that it has space for (Rule 19); null for no limit.
 /// </param>

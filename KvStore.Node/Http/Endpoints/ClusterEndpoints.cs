@@ -65,7 +65,6 @@ internal static class ClusterEndpoints
             response.Headers[RedisListenerInfo.HeaderName] = new RedisListenerInfo(port, usesTls).ToString();
         }
 
-        response.Headers[NodeInfo.ReceiptsHeaderName] = "1";
         response.Headers[NodeInfo.WriteTimeoutHeaderName] = $"{(long)options.WriteTimeout.TotalMilliseconds}";
         var status = await nodeStatus.RefreshAsync();
         response.Headers[NodeInfo.VersionHeaderName] = $"{status.Version}";

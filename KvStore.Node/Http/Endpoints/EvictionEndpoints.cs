@@ -40,11 +40,6 @@ internal static class EvictionEndpoints
         await PausedWrites.HoldAsync(context, pause);
         _ = caller.Refresh();
         caller.Authorize("config", "SET"u8.ToArray());
-        if (!replica.Store.State.LogTail.SupportsEviction)
-        {
-            return new ApiProblem(StatusCodes.Status409Conflict, EvictionOperations.UnsupportedMessage);
-        }
-
         var command = new PendingCommand(key: [], time.GetTimestamp())
         {
             Execute = txn => txn.SetEviction(changes),

@@ -19,8 +19,6 @@ internal static class MemberEndpoints
             .ForwardToLeader()
             .WithJsonBody<MemberBody>()
             .Produces<MembersInfo>();
-
-        // An earlier release would ignore a field in the body, and add a voter.
         admin.MapPost("/read-replicas", AddReadReplicaAsync)
             .WithSummary("Add a node as a read replica, which never votes or leads")
             .ForwardToLeader()

@@ -364,7 +364,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     {
         if (transport is TunnelStream stream && RelayHandshake.IsHandshake(request))
         {
-            _relay = await RelayAttachment.TryAcceptAsync(connection, stream, request, handover);
+            _relay = RelayAttachment.TryAccept(connection, stream, request, handover);
             if (_relay is not null)
             {
                 await _relay.RecoverAsync();
@@ -392,8 +392,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         {
             var setting = _server.Options.ClusterSecret is null ? "REDIS_PASSWORD" : "CLUSTER_SECRET";
             return Reply.Error(
-                $"ERR The proxy lacks the cluster's credentials: give it the same {setting} as the nodes, "
-                + "and a release that is as new as theirs.");
+                $"ERR The proxy lacks the cluster's credentials: give it the same {setting} as the nodes.");
         }
 
         BecomesTunnel = connection.Ticket.TryAdmitTunnel(hasCredentials: token is not null);

@@ -13,9 +13,6 @@ namespace KvStore.Node.Replication;
 /// </remarks>
 internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode, SyncMonitor disk, IPeerNetwork network)
 {
-    /// <summary>The fsync time above which a release before format 8 calls itself unfit to lead.</summary>
-    public const double LegacyMaxSyncMs = 1_500;
-
     private readonly RaftStatus _raft = raftNode.Status;
     private readonly Dictionary<string, (FitnessReport Report, TimeSpan ReceivedAt)> _received = [];
     private volatile (string To, FitnessReport Report)[] _sent = [];
@@ -95,7 +92,7 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
         // No node's write time is shorter than the quorum time of one that reaches every voter.
         var reachesAll = own.ReachedCount == _raft.Peers.Count(other => other.Role.IsVoting);
         var bestQuorumMs = reachesAll ? own.QuorumSyncMs : 0;
-        if (ExchangesReports(peer) && _received.GetValueOrDefault(peer.Id).Report is { } last)
+        if (_received.GetValueOrDefault(peer.Id).Report is { } last)
         {
             var quorumSyncMs = Math.Max(last.QuorumSyncMs ?? double.PositiveInfinity, bestQuorumMs);
             return CreateFitness(peer.Id, GetSyncMs(last), quorumSyncMs, last.ReachedCount);
@@ -140,12 +137,7 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
             ClusterId = _raft.ClusterId,
             Term = _raft.Term,
         };
-        _sent =
-        [
-            .. from peer in _raft.KnownNodes
-               where ExchangesReports(peer)
-               select (peer.Id, report with { IsReceiverActive = IsActive(peer) }),
-        ];
+        _sent = [.. _raft.KnownNodes.Select(peer => (peer.Id, report with { IsReceiverActive = IsActive(peer) }))];
         Array.ForEach(_sent, sent => network.Send(sent.To, sent.Report));
     }
 
@@ -188,15 +180,6 @@ internal sealed class FitnessExchange(ReplicaOptions options, RaftNode raftNode,
             return null;
         }
 
-        if (ExchangesReports(peer))
-        {
-            return FindRecent(peer) is { IsVoter: true, IsReceiverActive: true } report ? GetSyncMs(report) : null;
-        }
-
-        // Only its leader knows anything about a node of an earlier release, and only once it has responded.
-        var syncMs = follower is { LastResponse.Health.IsUnfitToLead: true } ? LegacyMaxSyncMs : 0;
-        return follower is null || (follower.LastResponse is not null && _raft.IsActive(peer)) ? syncMs : null;
+        return FindRecent(peer) is { IsVoter: true, IsReceiverActive: true } report ? GetSyncMs(report) : null;
     }
-
-    private bool ExchangesReports(Peer peer) => Math.Min(options.Format, peer.Format) >= FormatVersions.FitnessReports;
 }

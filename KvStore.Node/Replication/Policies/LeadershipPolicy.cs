@@ -18,13 +18,6 @@ internal sealed class LeadershipPolicy(
         set => Volatile.Write(ref field, value);
     }
 
-    /// <summary>
-    /// Whether this node cannot serve its clients. Until all nodes report their fitness, disks cannot be compared, so
-    /// the limit of the earlier releases applies too.
-    /// </summary>
-    public bool IsUnfitToLead => AreClientsStalled
-        || (_raft.Format < FormatVersions.FitnessReports && disk.SyncMs > FitnessExchange.LegacyMaxSyncMs);
-
     /// <summary>Starts a transfer before a shutdown. If the target does not take over, others are tried.</summary>
     public void Resign()
     {
@@ -114,7 +107,7 @@ internal sealed class LeadershipPolicy(
         _triedBeforeShutdown is not null ? Impairment.Stopping
         : _raft.IsLeaving ? Impairment.Leaving
         : _raft.IsDamaged ? Impairment.Damaged
-        : IsUnfitToLead ? Impairment.Stalled
+        : AreClientsStalled ? Impairment.Stalled
         : quota.OwnHeadroomBytes == 0 ? Impairment.Full
         : _raft.Now - _keptUpApplyingAt >= options.Timeouts.Backlog ? Impairment.Backlog
         : Impairment.None;

@@ -42,7 +42,7 @@ internal sealed class ReplicaPolicies
     {
         Backups.LearnFromPeers(_raft.Status);
         _raft.Health = new NodeHealth(
-            Leadership.IsUnfitToLead,
+            Leadership.AreClientsStalled,
             Quota.OwnHeadroomBytes,
             Retention.ArchivedIndex,
             Quota.OwnOverdraftBytes,

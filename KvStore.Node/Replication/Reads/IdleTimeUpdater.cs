@@ -29,7 +29,7 @@ internal sealed class IdleTimeUpdater(IdleTimes idleTimes, StateMachine state, R
     }
 
     // Any other peer may be answering stale reads of which the leader does not hear.
-    private static bool CanReport(PeerStatus peer) => peer is { State: "healthy", Format: >= FormatVersions.IdleTimes };
+    private static bool CanReport(PeerStatus peer) => peer.State == "healthy";
 
     private void OnReported(IReadOnlyList<ulong> report, ReadOutcome outcome)
     {

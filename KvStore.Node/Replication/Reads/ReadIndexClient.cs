@@ -292,7 +292,7 @@ internal sealed class ReadIndexClient(
                 return; // ObserveTerm makes the request due again.
             }
 
-            if (_raft.FindPeer(_leaderId)?.Format >= FormatVersions.FollowerReads)
+            if (_raft.Role != Role.Leader)
             {
                 _remoteLeader = (_leaderId, _raft.ClusterId);
             }
@@ -302,13 +302,9 @@ internal sealed class ReadIndexClient(
         {
             server.Answer(_leaderId, request, response => Receive(options.NodeId, response));
         }
-        else if (_remoteLeader is not null)
-        {
-            network.Send(_leaderId, request);
-        }
         else
         {
-            Receive(_leaderId, request.Refuse()); // A leader of an earlier release would not understand it.
+            network.Send(_leaderId, request);
         }
     }
 

@@ -28,7 +28,7 @@ internal sealed record ReadIndexRequest(long Id, ReadIndexKind Kind) : Message
     /// <summary>The keys that reads have used since the previous request, for eviction.</summary>
     public IReadOnlyList<ulong> Accesses { get; init; } = [];
 
-    /// <summary>The follower's <c>IdleTimes.TakeReport</c>, or null. Earlier releases ignore it.</summary>
+    /// <summary>The follower's <c>IdleTimes.TakeReport</c>, or null.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public IReadOnlyList<ulong>? IdleTimeReport { get; init; }
 

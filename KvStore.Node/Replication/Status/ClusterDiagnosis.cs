@@ -76,8 +76,7 @@ internal sealed class ClusterDiagnosis(
                 LagEntries: progress is null ? 0 : raft.LastIndex - progress.Visible.UpTo,
                 SinceContact: now - peer.LastContactAt,
                 IsPaused: progress?.IsPaused ?? false,
-                Snapshot: getSnapshotProgress(peer.Id),
-                Format: peer.Format);
+                Snapshot: getSnapshotProgress(peer.Id));
         }
 
         return statuses;

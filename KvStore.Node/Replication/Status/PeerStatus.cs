@@ -12,7 +12,6 @@ namespace KvStore.Node.Replication;
 /// <param name="SinceContact">The time since the peer's last message; null if there has been none.</param>
 /// <param name="IsPaused">Whether the operator has paused replication to the peer.</param>
 /// <param name="Snapshot">How far the snapshot for the peer has come; null if there is none.</param>
-/// <param name="Format">The latest format that the peer's release can read.</param>
 internal readonly record struct PeerStatus(
     string NodeId,
     MemberRole Role,
@@ -25,5 +24,4 @@ internal readonly record struct PeerStatus(
     long LagEntries,
     TimeSpan? SinceContact,
     bool IsPaused,
-    SnapshotProgressInfo? Snapshot = null,
-    int Format = FormatVersions.Latest);
+    SnapshotProgressInfo? Snapshot = null);

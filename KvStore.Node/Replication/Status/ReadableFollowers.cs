@@ -57,7 +57,7 @@ internal sealed class ReadableFollowers(RaftStatus raft, RaftTimeouts timeouts)
         IsStoreListed: true,
         IsPaused: false,
         LastResponse: { IsDamaged: false, IsStopping: false, Health.IsUnfitToLead: false },
-        Peer: { IsConnected: true, Role.IsServing: true, Snapshot: null, Format: >= FormatVersions.FollowerReads },
+        Peer: { IsConnected: true, Role.IsServing: true, Snapshot: null },
     };
 
     private bool IsKeepingPace(Progress follower, TimeSpan timeout)

@@ -143,13 +143,8 @@ internal static class MoveEndpoints
         return Results.Bytes((await mover.HandleAsync(request)).ToByteArray());
     }
 
-    private static async Task<IResult> ConvertAsync(CommandExecutor executor, NodeStore store)
+    private static async Task<IResult> ConvertAsync(CommandExecutor executor)
     {
-        if (store.State.LogTail.Format < FormatVersions.Sharding)
-        {
-            return new ApiProblem(StatusCodes.Status409Conflict, "Shards need data format 6. Upgrade all nodes first.");
-        }
-
         var command = new PendingCommand(key: [], arrivedAt: 0)
         {
             Execute = SlotOperations.AllowSharding,

@@ -115,12 +115,10 @@ internal static class ShardEndpoints
         return JsonResponse.Create(new ShardsInfo(router.Options.Name, [.. shards], slot, owner));
     }
 
-    // A sender that was removed or replaced while it was down does not know that yet. One of commit d99d124e gives no
-    // name, and is no member once any shard has a successor.
-    private static bool IsCurrent(SlotMap map, string? sender, string? clusterId) => sender is null
-        ? map.Members.All(member => member.Incarnation == 0 || member.IsRemoved)
-        : map.FindMember(sender) is { IsRemoved: false } known
-            && (known.Incarnation == 0 || known.ClusterId == clusterId);
+    // A sender that was removed or replaced while it was down does not know that yet.
+    private static bool IsCurrent(SlotMap map, string? sender, string? clusterId) => sender is not null
+        && map.FindMember(sender) is { IsRemoved: false } known
+        && (known.Incarnation == 0 || known.ClusterId == clusterId);
 
     private static async Task<IResult> PublishAsync(
         HttpContext context,

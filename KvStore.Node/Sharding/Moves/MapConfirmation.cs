@@ -104,7 +104,7 @@ internal sealed class MapConfirmation(MoveContext context)
 
         if (survey.Others.Find(other => !other.HasMembersOf(map)) is { } unaware)
         {
-            return $"{unaware.Self} has yet to record the same shards as {map.Self}. If that lasts, upgrade and start "
+            return $"{unaware.Self} has yet to record the same shards as {map.Self}. If that lasts, start "
                 + "all of its nodes, make sure that they reach all other shards, and run any interrupted kvstore shard "
                 + "command again.";
         }
@@ -134,20 +134,12 @@ internal sealed class MapConfirmation(MoveContext context)
             return merged;
         }
 
-        // A shard that is added during an upgrade replaces none, and so can do without a new number.
-        var member = merged.FindMember(map.Self)!;
-        var isAdded = map is { IsCopy: true, AcceptedLoss: null } && member is { Incarnation: 0, ClusterId: "" };
-        if (isAdded && member.Version > 1 && survey.HasOlderFormat)
-        {
-            return merged.WithMembers(member with { ClusterId = map.ClusterId });
-        }
-
         // A copy that only one outdated address leads to must not replace the shard that the others use.
         return survey.Misdirected is { } other
             ? throw new MoveException(
                 $"{other} has yet to find these nodes at its address for {map.Self}. If they are to be the new "
-                + $"{map.Self}, put their address in SHARDS on the nodes of {other}, and finish any upgrade there.")
-            : merged.WithMembers(member.CreateSuccessor(map.ClusterId, context.Address));
+                + $"{map.Self}, put their address in SHARDS on the nodes of {other}.")
+            : merged.WithMembers(merged.FindMember(map.Self)!.CreateSuccessor(map.ClusterId, context.Address));
     }
 
     private async Task SettleAsync(

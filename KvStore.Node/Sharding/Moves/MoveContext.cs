@@ -223,11 +223,6 @@ internal sealed record MoveContext(
                 {
                     execute(txn, current.AsStoredBy(ClusterId));
                 }
-
-                if (txn.Catalog.Slots?.RequiredFormat > txn.Source.Format)
-                {
-                    throw new MoveException($"Upgrade and start all nodes of {Shard} first, or remove the lost ones.");
-                }
             }
             catch (MoveException e)
             {

@@ -12,7 +12,7 @@ internal sealed class ShardSurvey
     private readonly SlotMap _own;
     private readonly List<SlotMap> _answers = [];
     private readonly Dictionary<string, string?> _errors = []; // For each shard that has been asked.
-    private readonly ConcurrentDictionary<string, string?> _foundIds = [];
+    private readonly ConcurrentDictionary<string, string> _foundIds = [];
 
     private ShardSurvey(SlotMap own)
     {
@@ -35,9 +35,6 @@ internal sealed class ShardSurvey
 
     /// <summary>A member whose address for this shard does not lead here; null if there is none.</summary>
     public string? Misdirected => Others.Find(map => _foundIds[map.Self] != _own.ClusterId)?.Self;
-
-    /// <summary>Whether a member still has a format that cannot record incarnations.</summary>
-    public bool HasOlderFormat => Others.Exists(map => _foundIds[map.Self] is null);
 
     /// <summary>Asks the members, and those that their answers name.</summary>
     /// <exception cref="MoveException">The operator must say whether a shard in <c>SHARDS</c> is a member.</exception>
@@ -202,7 +199,7 @@ internal sealed class ShardSurvey
             try
             {
                 var response = await context.SendAsync(name, _own, new ShardRequest(), cancellationToken);
-                _foundIds[name] = response.HasFoundClusterId ? response.FoundClusterId : null;
+                _foundIds[name] = response.FoundClusterId;
                 return (name, response.Map.IsEmpty ? null : SlotMap.Parse(response.Map.Span), null);
             }
             catch (MoveException e)

@@ -202,18 +202,7 @@ internal sealed class SlotImporter(MoveContext context)
             return map;
         }
 
-        var format = Math.Min(probe.Response.Format, context.Replica.Store.State.LogTail.Format);
-        var canShift = format >= FormatVersions.ShardIdentity;
-        var toleranceMs = canShift ? context.MaxClockSkewMs / 2 : context.MaxClockSkewMs;
-        var shiftMs = probe.AgreesWith(shiftMs: 0, toleranceMs) ? 0 : probe.MaxShiftMs;
-        if (shiftMs != 0 && !canShift)
-        {
-            var reason = $"The cluster times of {map.Move!.Source} and {map.Self} differ by {Math.Abs(shiftMs)} ms, "
-                + "which the previous release cannot allow for. Finish the upgrade of both, and run the command again.";
-            await TryCancelAsync(map, reason, cancellationToken);
-            return map;
-        }
-
+        var shiftMs = probe.AgreesWith(shiftMs: 0, context.MaxClockSkewMs / 2) ? 0 : probe.MaxShiftMs;
         return await context.ReplaceAsync(map.Move!, map.Move! with { TimeShiftMs = shiftMs });
     }
 

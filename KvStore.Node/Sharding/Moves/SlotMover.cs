@@ -141,13 +141,12 @@ internal sealed class SlotMover(MoveContext context)
         }
 
         var map = await context.ReadMapAsync();
-        var response = new ShardResponse { Map = map?.ToBytes() ?? ByteString.Empty, ClusterId = context.ClusterId };
-        if (context.Replica.Store.State.LogTail.Format >= FormatVersions.ShardIdentity)
+        return new ShardResponse
         {
-            response.FoundClusterId = context.Peers.GetValueOrDefault(sender.Self) ?? "";
-        }
-
-        return response;
+            Map = map?.ToBytes() ?? ByteString.Empty,
+            ClusterId = context.ClusterId,
+            FoundClusterId = context.Peers.GetValueOrDefault(sender.Self) ?? "",
+        };
     }
 
     private async Task<ShardResponse> ReadSettingsAsync()

@@ -53,19 +53,6 @@ internal sealed class ShardedProcesses : IAsyncDisposable
     /// <summary>Returns the nodes of a shard.</summary>
     public ProcessCluster GetNodes(int index) => _shards[index].Nodes;
 
-    /// <summary>Restarts a shard's nodes from this build, one at a time.</summary>
-    public async Task UpgradeAsync(int index)
-    {
-        var nodes = GetNodes(index);
-        foreach (var node in nodes.Nodes)
-        {
-            await node.StopAsync();
-            node.Build = ProcessCluster.ThisBuild;
-            await nodes.StartAndWaitAsync(node);
-            await nodes.WaitForLeaderAsync();
-        }
-    }
-
     /// <summary>Kills the leaders of all shards at once, and starts them again when others lead.</summary>
     public Task KillLeadersAsync() => Task.WhenAll(_shards.Select(shard => KillLeaderAsync(shard.Primary.Id)));
 

@@ -48,7 +48,6 @@ public sealed class AdminTests(SecuredCluster fixture) : IAsyncLifetime
         (await _cluster.PostAdminAsync("/replicate")).AssertProblem(HttpStatusCode.UpgradeRequired);
 
     [Theory]
-    [InlineData(FormatVersions.Oldest - 1, "docs/how-to/upgrade.md#older-builds")]
     [InlineData(FormatVersions.OldestPeer - 1, "follower1 runs a release that is too old to share a cluster")]
     [InlineData(FormatVersions.Latest + 1, "leader runs an older version than the others")]
     public async Task A_peer_with_an_incompatible_data_format_is_rejected_and_the_older_node_is_named(

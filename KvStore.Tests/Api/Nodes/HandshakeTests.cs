@@ -14,25 +14,22 @@ public sealed class HandshakeTests : IAsyncLifetime
 
     public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
-    [Theory]
-    [InlineData("guess", 5, HttpStatusCode.Unauthorized, "have different secrets")]
-    [InlineData(Password, 4, HttpStatusCode.Conflict, "follower1 needs format 5: see docs")]
-    public async Task A_peer_needs_the_password_and_a_cluster_of_a_supported_format(
-        string password, int writtenFormat, HttpStatusCode status, string reason)
+    [Fact]
+    public async Task A_peer_needs_the_password()
     {
         using var request = new HttpRequestMessage(HttpMethod.Get, "/replicate");
         request.Headers.Connection.Add("Upgrade");
         request.Headers.Upgrade.Add(new ProductHeaderValue("kvstore-raft", "1"));
-        request.Headers.Authorization = new("Bearer", Convert.ToBase64String(Encoding.UTF8.GetBytes(password)));
+        request.Headers.Authorization = new("Bearer", Convert.ToBase64String("guess"u8));
         request.Headers.Add("KvStore-From", "leader");
         request.Headers.Add("KvStore-To", "follower1");
         request.Headers.Add("KvStore-Cluster", "cluster");
         request.Headers.Add("KvStore-Format", $"{FormatVersions.Latest}");
-        request.Headers.Add("KvStore-Written-Format", $"{writtenFormat}");
+        request.Headers.Add("KvStore-Written-Format", $"{FormatVersions.Latest}");
 
         var response = await _cluster["follower1"].Client.RequestAsync(request);
 
-        Assert.Equal(status, response.Status);
-        Assert.Contains(reason, response.Text, StringComparison.Ordinal);
+        Assert.Equal(HttpStatusCode.Unauthorized, response.Status);
+        Assert.Contains("have different secrets", response.Text, StringComparison.Ordinal);
     }
 }

@@ -26,26 +26,6 @@ public sealed class TunnelAdmissionTests
     }
 
     [Fact]
-    public async Task A_proxy_whose_release_sends_no_heartbeats_is_refused()
-    {
-        await using var test = await StartAsync("node", password: "", secret: "");
-        using var client = new TcpClient();
-        await client.ConnectAsync(IPAddress.Loopback, test.Cluster.Leader.RedisPort, TestRun.Token);
-        using var reader = new StreamReader(client.GetStream(), Encoding.Latin1);
-        await client.GetStream().WriteAsync(RedisClient.Encode(Tunnel.Command), TestRun.Token);
-        Assert.Equal("+OK", await reader.ReadLineAsync(TestRun.Token));
-        var handshake = RedisClient.Encode(RelayProtocol.Name);
-        byte[] open = [(byte)TunnelFrame.Open, 1, 0, 0, 0, 0, 0, 0, 0];
-        byte[] data = [(byte)TunnelFrame.Data, 1, 0, 0, 0, (byte)handshake.Length, 0, 0, 0, .. handshake];
-
-        await client.GetStream().WriteAsync((byte[])[.. open, .. data], TestRun.Token);
-
-        Assert.Contains(
-            "-ERR The proxy is too old",
-            await reader.ReadLineAsync(TestRun.Token).AsTask().WaitAsync(Eventually.Deadline, TestRun.Token));
-    }
-
-    [Fact]
     public async Task The_cluster_secret_cannot_be_tested_with_a_relay_handshake_outside_a_tunnel()
     {
         await using var test = await StartAsync("node");

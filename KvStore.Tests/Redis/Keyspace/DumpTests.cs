@@ -96,21 +96,15 @@ public sealed class DumpTests
         Assert.NotEqual(first, store.Run("XADD", "b", "IDMP", "p", "1", "*", "f", "v"));
     }
 
-    // The first is the ID that Redis 8.8 derives from the entry.
-    [Theory]
-    [InlineData("C5B282935F77A53123E1FF7A302A11F2")]
-    [InlineData(null)]
-    public void IDMPAUTO_recognizes_the_IDs_of_Redis_and_of_the_previous_release(string? hex)
+    [Fact]
+    public void IDMPAUTO_recognizes_the_IDs_of_Redis()
     {
         using var store = new CommandHarness();
         store.Run("XADD", "s", "1-1", "a", "1", "b", "2");
-        var pairs = new[] { Hash('a', '1'), Hash('b', '2') }.OrderBy(Convert.ToHexString, StringComparer.Ordinal);
-        var id = hex is null ? XxHash128.Hash([.. pairs.SelectMany(hash => hash)]) : Convert.FromHexString(hex);
+        var id = Convert.FromHexString("C5B282935F77A53123E1FF7A302A11F2"); // What Redis 8.8 derives from the entry.
         store.Execute("XIDMPRECORD"u8.ToArray(), "s"u8.ToArray(), "p"u8.ToArray(), id, "1-1"u8.ToArray());
 
         Assert.Equal("$3 1-1", store.Run("XADD", "s", "IDMPAUTO", "p", "*", "b", "2", "a", "1"));
-
-        static byte[] Hash(char field, char value) => XxHash128.Hash([.. XxHash128.Hash([(byte)field]), (byte)value]);
     }
 
     [Fact]

@@ -246,12 +246,8 @@ public enum InjectedBug
     LeaseIgnoresClockDrift,
 
     /// <summary>The leader counts on the longest lease, whichever its followers have granted.</summary>
-    [Mutation("GetDuration([[BUG ? 0 : ]]granted.LeaseDurationMs)")]
+    [Mutation("granted.LeaseRequestMs + [[(BUG ? (int)MaxDuration.TotalMilliseconds : ]]granted.LeaseDurationMs[[)]]")]
     LeaseOutlastsGrant,
-
-    /// <summary>A follower grants a short lease to a leader of an earlier release, which uses a long one.</summary>
-    [Mutation("GetGrantDuration([[BUG && _leaseDurationMs == 0 ? LeaderLease.MinDuration : ]]LeaseDuration)")]
-    OldLeaderGetsShortGrant,
 
     /// <summary>A short grant replaces a longer one on which the leader still counts.</summary>
     [Mutation("if ([[!BUG && ]]earlier.ExpiresAt > expiresAt")]

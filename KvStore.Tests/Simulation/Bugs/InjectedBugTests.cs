@@ -62,7 +62,6 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.SnapshotKeepsLineage] = ComparisonTests.CopyWrongDataToMajority,
         [InjectedBug.NewLeaderIgnoresLease] = LeaseTests.ElectAnotherLeaderDuringLease,
         [InjectedBug.LeaseOutlastsGrant] = LeaseTests.ElectAnotherLeaderDuringLease,
-        [InjectedBug.OldLeaderGetsShortGrant] = LeaseTests.ElectAnotherLeaderDuringLease,
         [InjectedBug.GrantIsShortened] = LeaseTests.ElectAnotherLeaderAfterShorterRequest,
         [InjectedBug.RestartForgetsLease] = RestartFollowersDuringLease,
         [InjectedBug.DeposedLeaderKeepsLease] = TransferLeadership,
@@ -440,19 +439,11 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         {
             cluster = scenarioBug == InjectedBug.LagOutlivesEntry
                 ? new Scenario(writeQuorum: 1, lagMs: 15_000)
-                : new Scenario(cacheBytes: 4_000, nodeCount: nodeCount, spareCount: spareCount, prepare: Prepare);
+                : new Scenario(cacheBytes: 4_000, nodeCount: nodeCount, spareCount: spareCount);
             Scenarios[scenarioBug](cluster);
             afterwards(cluster);
         });
         output.WriteLine(string.Join(Environment.NewLine, cluster?.World.TraceLines ?? []));
         return failure;
-
-        void Prepare(World world)
-        {
-            if (scenarioBug is InjectedBug.OldLeaderGetsShortGrant or InjectedBug.GrantIsShortened)
-            {
-                world.GetMachine("leader").Format = FormatVersions.OldestPeer;
-            }
-        }
     }
 }

@@ -378,11 +378,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             && message is AppendEntries or KvStore.Raft.Probe or InstallSnapshot { RequesterPosition: null }
             && message.Term >= receiver.Replica?.Raft.Term;
         var isLinkUp = IsLinkUp(sender.Name, receiver.Name) && IsLinkUp(receiver.Name, sender.Name);
-
-        // Before format 8, a node that waits for a slow disk is as silent as a paused one.
-        var isSilentInSync = sender.SyncTime is not null && sender.BusyUntil > world.Time.Now
-            && Math.Min(sender.Format, receiver.Format) < FormatVersions.FitnessReports;
-        return isFromFormerLeader || !sender.IsRunning || sender.IsPaused || isSilentInSync || !isLinkUp;
+        return isFromFormerLeader || !sender.IsRunning || sender.IsPaused || !isLinkUp;
     }
 
     // Each snapshot that is installed changes the last index.

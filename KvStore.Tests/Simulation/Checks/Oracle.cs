@@ -81,15 +81,10 @@ internal sealed partial class Oracle(World world)
         }
     }
 
-    /// <summary>Checks that a receiver knows the message, and that an acknowledged entry is on disk.</summary>
+    /// <summary>Checks that an acknowledged entry is on disk.</summary>
     public void OnMessageSent(Machine machine, string to, Message message)
     {
         TrackVote(machine, to, message);
-        if (message is ReadIndexRequest && world.GetMachine(to).Format < FormatVersions.FollowerReads)
-        {
-            Fail($"Format Compatibility: {machine.Name} asks {to}, of an earlier release, for a read index.");
-        }
-
         if (message is not AppendResponse response)
         {
             return;

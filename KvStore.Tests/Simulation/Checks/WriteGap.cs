@@ -11,9 +11,6 @@ internal sealed class WriteGap(World world)
 
     private static readonly TimeSpan MaxOutage = TimeSpan.FromSeconds(10);
 
-    // Before format 8, followers cannot tell that their leader's disk hangs, so the leader must find out by itself.
-    private static readonly TimeSpan MaxSlowLeaderTimeBeforeReports = TimeSpan.FromSeconds(20);
-
     // How long a leader with a lossy link may lead on before it makes way (Rule 13): until its followers' reports have
     // expired, the delay of a poor quorum, and a failed transfer. Each of the three ends at a heartbeat.
     private readonly TimeSpan _maxFlappingTime = world.Options.Timeouts.Yield
@@ -62,10 +59,8 @@ internal sealed class WriteGap(World world)
             return; // A slow leader cannot tell yet that another node would be faster.
         }
 
-        var maxSlowLeaderTime = world.Leader?.Replica!.Raft.Format < FormatVersions.FitnessReports
-            ? MaxSlowLeaderTimeBeforeReports
-            : MaxSlowLeaderSyncs * world.Options.Timeouts.Yield; // A longer fsync counts as a hang.
-        if (FindSlowSyncTime() is { } syncTime
+        var maxSlowLeaderTime = MaxSlowLeaderSyncs * world.Options.Timeouts.Yield; // A longer fsync counts as a hang.
+        if (world.Leader?.SyncTime is { } syncTime
             && _slowLeaderTime < MaxSlowLeaderSyncs * syncTime
             && _slowLeaderTime < maxSlowLeaderTime)
         {
@@ -75,21 +70,5 @@ internal sealed class WriteGap(World world)
         {
             _outage += interval;
         }
-    }
-
-    // Before format 8, a slow follower too must find out by itself. Until it says so, its leader counts on it.
-    private TimeSpan? FindSlowSyncTime()
-    {
-        if (world.Leader is not { SyncTime: null, Replica.Raft: { Format: < FormatVersions.FitnessReports } raft })
-        {
-            return world.Leader?.SyncTime;
-        }
-
-        var syncTimes = raft.Followers
-            .Where(follower => follower.IsVoter && raft.IsActive(follower.Peer))
-            .Select(follower => world.GetMachine(follower.Peer.Id).SyncTime)
-            .Order();
-        var requiredCount = Math.Max(raft.LatestSettings!.WriteQuorum, raft.Quorums.Commit);
-        return syncTimes.ElementAtOrDefault(requiredCount - 1);
     }
 }

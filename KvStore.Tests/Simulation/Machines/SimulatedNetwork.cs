@@ -155,23 +155,6 @@ internal sealed class SimulatedNetwork(World world)
             return;
         }
 
-        // An earlier release neither writes nor reads this field, and so asks for and grants the longest lease.
-        if (message is AppendEntries sent && Math.Min(sender.Format, receiver.Format) < FormatVersions.FitnessReports)
-        {
-            message = sent with { LeaseDurationMs = 0 };
-        }
-
-        // Nor does it write or read how much of a snapshot has arrived, so no transfer to or from it resumes.
-        if (Math.Min(sender.Format, receiver.Format) < FormatVersions.ReadReplicas)
-        {
-            message = message switch
-            {
-                AppendResponse { Snapshot: not null } response => response with { Snapshot = null },
-                FetchRequest { Snapshot: not null } request => request with { Snapshot = null },
-                _ => message,
-            };
-        }
-
         sendDelay = WaitForUplink(sender, message, sendDelay);
         var latencyMs = MinDelayMs + (world.Random.NextDouble() * (MaxDelayMs - MinDelayMs));
         var arrivalAt = world.Time.Now + sendDelay + TimeSpan.FromMilliseconds(latencyMs);

@@ -164,17 +164,6 @@ public sealed class FollowerReadTests
         cluster.WaitUntil(() => cluster.World.Counts.Get("lock renewed") == 1);
     }
 
-    [Fact]
-    public void A_leader_of_an_earlier_release_is_not_asked_and_the_read_is_refused()
-    {
-        var cluster = new Scenario(prepare: world => world.Machines[0].Format = FormatVersions.FollowerReads - 1);
-
-        var read = Read(cluster);
-
-        cluster.WaitUntil(() => cluster.World.Counts.Get($"read index {ReadOutcome.NotLeader}") == 1);
-        Assert.False(read.IsCompleted);
-    }
-
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

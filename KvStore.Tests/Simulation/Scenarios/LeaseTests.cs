@@ -165,14 +165,34 @@ public sealed class LeaseTests
     internal static void ElectAnotherLeaderDuringLease(Scenario cluster) =>
         ElectAnotherLeaderDuringLease(cluster, drift: 0);
 
-    // The leader holds the long lease of an earlier release, and never learns of the short grants that follow.
+    // The leader holds the long lease of a slow network, and never learns of the short grants that follow.
     internal static void ElectAnotherLeaderAfterShorterRequest(Scenario cluster)
     {
+        var network = cluster.World.Network;
+        var heartbeats = new Dictionary<string, AppendEntries>();
+        network.MinDelayMs = 150;
+        network.MaxDelayMs = 150;
+        network.Filter = (_, to, message) =>
+        {
+            if (message is AppendEntries heartbeat)
+            {
+                heartbeats[to] = heartbeat;
+            }
+
+            return true;
+        };
+        cluster.Wait(10);
         cluster.WaitForLeaseRenewal();
-        cluster.World.GetMachine("leader").Format = FormatVersions.Latest; // Its requests state a length from now on.
-        cluster.World.Network.Filter = (_, to, _) => to != "leader";
-        cluster.Wait(0.3);
         cluster.Partition(LeaderIsolated);
+        network.MinDelayMs = 0;
+        network.MaxDelayMs = 1;
+        foreach (var (follower, heartbeat) in heartbeats)
+        {
+            var shorter = heartbeat with { LeaseRequestMs = heartbeat.LeaseRequestMs + 1, LeaseDurationMs = 100 };
+            cluster.World.GetMachine(follower).Post(replica => replica.Receive("leader", shorter));
+        }
+
+        cluster.ForceCampaign("follower1");
         cluster.Wait(2);
     }
 

@@ -135,17 +135,4 @@ public sealed class ReadReplicaScenarioTests
 
         Assert.Equal(isShort, _cluster.GetRaft("leader").FirstIndex > position + 1);
     }
-
-    [Fact]
-    public void Read_replicas_need_the_format_that_has_them()
-    {
-        var cluster = new Scenario(
-            writeQuorum: null,
-            nodeCount: 3,
-            spareCount: 1,
-            prepare: world => world.GetMachine("follower2").Format = FormatVersions.ReadReplicas - 1);
-
-        Assert.False(cluster.AddMember(Replica, isReadReplica: true));
-        Assert.False(cluster.DemoteMember("follower1"));
-    }
 }

@@ -273,23 +273,6 @@ public sealed class ScenarioTests
         Assert.False(cluster.GetRaft("leader").IsTransferringLeadership);
     }
 
-    // Seed 861348: such a follower passed for one with a fast disk, so the leader kept a poor quorum for longer.
-    [Fact]
-    public void A_new_leader_does_not_count_on_a_follower_that_has_neither_reported_nor_responded()
-    {
-        var cluster = new Scenario(
-            writeQuorum: 1,
-            nodeCount: 3,
-            prepare: world => world.Machines[2].Format = FormatVersions.FitnessReports - 1);
-        cluster.World.Network.Filter = (from, _, message) => from != "follower2" || message is not AppendResponse;
-
-        cluster.StartTransfer("follower1");
-        cluster.Wait(0.5);
-
-        Assert.Equal("follower1", cluster.Leader);
-        Assert.Equal(1, cluster.World.Leader!.Replica!.Policies.Fitness.MeasureOwnFitness().ReachedCount);
-    }
-
     // Seed 901369: a leader with a slow disk stayed, because its successors seemed to have no fast quorum.
     [Fact]
     public void A_new_member_counts_on_a_follower_that_has_not_heard_of_it()

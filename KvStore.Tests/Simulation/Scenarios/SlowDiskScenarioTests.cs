@@ -246,23 +246,6 @@ public sealed class SlowDiskScenarioTests
         Assert.InRange(disk.SyncMs, 1_500, 1_900);
     }
 
-    [Theory]
-    [InlineData("follower1", 0.2)]
-    [InlineData("follower2", 1.9)]
-    public void During_an_upgrade_a_slow_follower_that_any_leader_needs_changes_nothing(string name, double seconds)
-    {
-        var cluster = new Scenario(
-            writeQuorum: 2,
-            configure: options => options with { WriteTimeout = TimeSpan.FromSeconds(5) },
-            nodeCount: 3,
-            prepare: world => world.GetMachine("follower2").Format = 6);
-        cluster.World.GetMachine(name).SyncTime = TimeSpan.FromSeconds(seconds);
-
-        cluster.Write("leader", count: 300);
-
-        Assert.Equal(0, cluster.World.Counts.Get(nameof(RaftEvent.LeadershipTransferStarted)));
-    }
-
     [Fact]
     public void One_fsync_that_counts_as_a_hang_costs_one_election_and_one_failback()
     {
@@ -389,25 +372,6 @@ public sealed class SlowDiskScenarioTests
         _cluster.Wait(30);
 
         Assert.Equal(2, Term);
-    }
-
-    [Fact]
-    public void A_very_slow_leader_also_yields_to_nodes_of_an_earlier_release()
-    {
-        var cluster = new Scenario(
-            writeQuorum: 1, nodeCount: 3, prepare: world => world.Machines[1..].ForEach(node => node.Format = 6));
-        cluster.World.Network.Filter = (_, to, message) =>
-        {
-            Assert.False(message is FitnessReport, $"A fitness report was sent to {to}.");
-            return true;
-        };
-        cluster.World.Leader!.SyncTime = TimeSpan.FromSeconds(1.9);
-
-        cluster.Write("leader", count: 100);
-        cluster.Wait(60);
-
-        Assert.NotEqual("leader", cluster.Leader);
-        Assert.Equal(2, cluster.GetRaft(cluster.Leader).Term);
     }
 
     // Its writes commit, because that takes two followers, but they time out, because W is 3.

@@ -9,7 +9,7 @@ internal sealed class SimulatedEvictionOperator(World world)
     /// <summary>Creates a command like <c>CONFIG SET</c>, which does nothing during a rolling upgrade.</summary>
     public static PendingCommand CreateCommand(int? database, string limit, string policy) => new([], arrivedAt: 1)
     {
-        Execute = txn => txn.SetEviction(txn.Source.SupportsEviction ? CreateChanges(database, limit, policy) : []),
+        Execute = txn => txn.SetEviction(CreateChanges(database, limit, policy)),
     };
 
     /// <summary>Chooses the nodes' own settings, and starts the changes. Call it before the nodes start.</summary>

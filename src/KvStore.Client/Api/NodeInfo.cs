@@ -33,9 +33,6 @@ public sealed record NodeInfo(
     string? Problem,
     IReadOnlyList<MemberInfo> Members)
 {
-    /// <summary>The response header without which a proxy of commit d99d124e refuses a node.</summary>
-    public const string ReceiptsHeaderName = "KvStore-Receipts";
-
     /// <summary>The response header that has <see cref="WriteTimeout"/>, in milliseconds.</summary>
     public const string WriteTimeoutHeaderName = "KvStore-Write-Timeout";
 
@@ -54,13 +51,9 @@ public sealed record NodeInfo(
     /// <summary>The clusters that this one has been recovered from, oldest first; null for none.</summary>
     public IReadOnlyList<string>? FormerClusterIds { get; init; }
 
-    /// <summary>Changes with the node's leadership and the members; null if its release cannot wait for news.</summary>
+    /// <summary>Changes with the node's leadership and the members; null if the response lacks the header.</summary>
     [JsonIgnore]
     public string? Version { get; internal set; }
-
-    /// <summary>Whether the node's release can serve the clients of a reader endpoint.</summary>
-    [JsonIgnore]
-    public bool SupportsReaders { get; internal set; }
 
     /// <summary>The IDs of the followers that keep up; null unless the node leads, and knows them.</summary>
     [JsonIgnore]
@@ -70,7 +63,7 @@ public sealed record NodeInfo(
     [JsonIgnore]
     public bool IsUnplannedLeader { get; internal set; }
 
-    /// <summary>How long the node lets a request wait for its quorum; null if its release is too old.</summary>
+    /// <summary>How long the node lets a request wait for its quorum; null if the response lacks the header.</summary>
     [JsonIgnore]
     public TimeSpan? WriteTimeout { get; internal set; }
 

@@ -60,8 +60,8 @@ public sealed record ReplicationInfo(
     /// <inheritdoc cref="MembersInfo.WriteQuorumIsDefault"/>
     public bool? WriteQuorumIsDefault { get; init; }
 
-    /// <summary>How many reads the node has served since it started; null if its release does not count them.</summary>
-    public long? ClientReads { get; init; }
+    /// <summary>How many reads the node has served since it started.</summary>
+    public long ClientReads { get; init; }
 }
 
 /// <summary>The reason for a change of leader.</summary>

@@ -39,9 +39,8 @@ public sealed record ShardInfo(
 
     /// <summary>
     /// By name, a phrase for the value of each of the leader's environment variables on which all shards must agree.
-    /// Null from a leader of commit d99d124e.
     /// </summary>
-    public IReadOnlyDictionary<string, string>? Settings { get; init; }
+    public IReadOnlyDictionary<string, string> Settings { get; init; } = new Dictionary<string, string>();
 
     /// <summary>The names of the cluster's shards, with or without slots; none until this one has joined.</summary>
     public IReadOnlyList<string> Members { get; init; } = [];

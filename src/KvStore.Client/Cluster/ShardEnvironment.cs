@@ -2,9 +2,7 @@ namespace KvStore.Client;
 
 /// <summary>The environment variables of a shard's leader on which all shards must agree.</summary>
 /// <param name="Shard">The shard's name.</param>
-/// <param name="Variables">
-/// By name, a phrase for each value. A leader of commit d99d124e reports only <c>BACKUP_URL</c>.
-/// </param>
+/// <param name="Variables">By name, a phrase for each value.</param>
 public sealed record ShardEnvironment(string Shard, IReadOnlyDictionary<string, string> Variables)
 {
     /// <summary>Reads the variables of a shard.</summary>
@@ -17,7 +15,7 @@ public sealed record ShardEnvironment(string Shard, IReadOnlyDictionary<string, 
         NodeClient nodes, Uri url, ShardInfo shard, CancellationToken cancellationToken)
     {
         var locations = await nodes.GetLocationsAsync(url, cancellationToken);
-        var variables = shard.Settings?.ToDictionary() ?? [];
+        var variables = shard.Settings.ToDictionary();
         variables["BACKUP_URL"] =
             locations.BackupUrl is { } folder ? $"'{folder[..^$"/{shard.Name}".Length]}'" : "unset";
         return new ShardEnvironment(shard.Name, variables);

@@ -45,8 +45,7 @@ internal readonly record struct IdempotencyOption(ReadOnlyMemory<byte> ProducerI
     public StreamId? FindOrAdd(IdempotentProducers producers, ReadOnlySpan<byte> entry, StreamId id)
     {
         var idempotentId = IdempotentId ?? Hash(entry);
-        var originalId = producers.Find(ProducerId, idempotentId)
-            ?? (IdempotentId is null ? producers.Find(ProducerId, HashAsPreviousRelease(entry)) : null);
+        var originalId = producers.Find(ProducerId, idempotentId);
         if (originalId is null)
         {
             producers.Add(ProducerId, idempotentId, id);
@@ -81,15 +80,5 @@ internal readonly record struct IdempotencyOption(ReadOnlyMemory<byte> ProducerI
         var bytes = new byte[2 * sizeof(ulong)];
         BinaryPrimitives.WriteUInt128LittleEndian(bytes, new UInt128(high, low));
         return bytes;
-    }
-
-    // A retry can span a rolling upgrade.
-    private static byte[] HashAsPreviousRelease(ReadOnlySpan<byte> entry)
-    {
-        var fieldHashes = StreamEntry.Parser.ParseFrom(entry).FieldsAndValues
-            .Chunk(2)
-            .Select(pair => XxHash128.Hash([.. XxHash128.Hash(pair[0].Span), .. pair[1].Span]))
-            .OrderBy(Convert.ToHexString, StringComparer.Ordinal);
-        return XxHash128.Hash([.. fieldHashes.SelectMany(hash => hash)]);
     }
 }

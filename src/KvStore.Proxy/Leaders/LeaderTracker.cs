@@ -18,7 +18,7 @@ internal sealed class LeaderTracker(
     ProxyOptions options, ServiceEndpointResolver resolver, TimeProvider time, ILogger<LeaderTracker> logger)
     : BackgroundService, IRoute
 {
-    // These pace the polls of a node that does not hold them, because it is down, stopping or of an earlier release.
+    // These pace the polls of a node that does not hold them, because it is down or stopping.
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan SearchInterval = TimeSpan.FromMilliseconds(25); // While there is no leader.
 
@@ -268,12 +268,12 @@ internal sealed class LeaderTracker(
     {
         _readableFollowers = _leaderInfo?.ReadableFollowers ?? _readableFollowers;
         List<NodeClaim> nodes = [];
-        foreach (var member in _leaderInfo is { SupportsReaders: true } ? _leaderInfo.Members : [])
+        foreach (var member in _leaderInfo?.Members ?? [])
         {
             if ((member.Id == _leaderInfo!.Id || _readableFollowers.Contains(member.Id))
                 && _discovery.FindAddress(member) is { } address
                 && _answers.TryGetValue(address, out var answer)
-                && answer.Info is { SupportsReaders: true, RedisListener: not null } info
+                && answer.Info is { RedisListener: not null } info
                 && (info.Id, info.ClusterId) == (member.Id, _leaderInfo.ClusterId))
             {
                 // A reader's session outlasts terms.
@@ -294,7 +294,7 @@ internal sealed class LeaderTracker(
     // A leader that hands over, or has learned of its successor, still finishes its requests.
     private bool HasVanished(Upstream leader, NodeInfo successor) =>
         !_answers.TryGetValue(_latestPolledAt!, out var last)
-        || time.GetElapsedTime(last.At) > VanishedAfter + (last.Info.Version is null ? default : NodeInfo.MaxHoldTime)
+        || time.GetElapsedTime(last.At) > VanishedAfter + NodeInfo.MaxHoldTime
         || (successor.IsUnplannedLeader && successor.Term > leader.Term && last.Info.Term == leader.Term);
 
     // A partitioned leader keeps claiming its term, even while its successor is briefly unreachable. Terms start over

@@ -7,9 +7,8 @@ namespace KvStore.Raft;
 /// </param>
 public sealed record LeaderChange(LeaderChangeReason Reason, string Description)
 {
-    /// <summary>Stands in for the reason that a node of an earlier release does not give.</summary>
-    public static readonly LeaderChange Unknown =
-        new(LeaderChangeReason.Unknown, "a node of an earlier release decided so, and gave no reason");
+    /// <summary>Stands in for a reason that has not reached this node, because its message was lost.</summary>
+    public static readonly LeaderChange Unknown = new(LeaderChangeReason.Unknown, "of something that was not reported");
 
     /// <summary>Returns whether the previous leader is known not to have handed over.</summary>
     public bool IsUnplanned() => Reason is >= LeaderChangeReason.NoLeader and <= LeaderChangeReason.HungDisk;

@@ -3,7 +3,7 @@ namespace KvStore.Raft;
 /// <summary>The causes of a change of leader. The numbers are part of the wire format.</summary>
 public enum LeaderChangeReason
 {
-    /// <summary>The previous or the new leader runs a release that gives no reason.</summary>
+    /// <summary>The reason has not reached this node.</summary>
     Unknown = 0,
 
     /// <summary>An election by a node that knew no leader, as after a start.</summary>

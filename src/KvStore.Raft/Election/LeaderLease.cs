@@ -20,7 +20,7 @@ internal sealed class LeaderLease(RaftState state, LeaderState leader, List<Gran
     /// </summary>
     internal static readonly TimeSpan MinDuration = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>The longest lease, and the only one of a release before format 8. It must never grow.</summary>
+    /// <summary>The longest lease. It must never grow, because a node that restarts assumes no longer one.</summary>
     internal static readonly TimeSpan MaxDuration = TimeSpan.FromSeconds(1.25);
 
     private const double GrantFactor = 1.12; // At least (1 + MaxClockDrift) / (1 - MaxClockDrift).
@@ -73,10 +73,6 @@ internal sealed class LeaderLease(RaftState state, LeaderState leader, List<Gran
         }
     }
 
-    /// <summary>Returns the duration that a message states. A release before format 8 states none.</summary>
-    public static TimeSpan GetDuration(int statedMs) =>
-        statedMs > 0 ? TimeSpans.Min(TimeSpan.FromMilliseconds(statedMs), MaxDuration) : MaxDuration;
-
     /// <summary>Returns for how long a follower honours a lease, from when it has received the request.</summary>
     public static TimeSpan GetGrantDuration(TimeSpan lease) => GrantFactor * lease;
 
@@ -92,7 +88,7 @@ internal sealed class LeaderLease(RaftState state, LeaderState leader, List<Gran
 
     // The duration is the one that the follower has granted, because this leader may be asking for another by now.
     private static long GetLeaseEndMs(Progress follower) => follower.LastResponse is { LeaseRequestMs: > 0 } granted
-        ? granted.LeaseRequestMs + (long)GetDuration(granted.LeaseDurationMs).TotalMilliseconds
+        ? granted.LeaseRequestMs + granted.LeaseDurationMs
         : 0;
 
     private void MeasureRoundTrip()

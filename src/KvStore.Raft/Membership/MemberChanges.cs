@@ -86,12 +86,6 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
             return new(RefusalKind.Busy, "An election or another configuration change is in progress. Try again.");
         }
 
-        if (request.Goal == MemberRole.ReadReplica && state.Format < FormatVersions.ReadReplicas)
-        {
-            return Conflict($"Read replicas need format {FormatVersions.ReadReplicas}, and the cluster has format "
-                + $"{state.Format}. Upgrade and start all of its nodes first.");
-        }
-
         return request.Url is null ? CheckChange(request) : CheckAddition(request.NodeId, request.Url, request.Goal);
     }
 
@@ -371,11 +365,6 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
             var member = config.Members[i];
             var (url, zone) = GetAnnouncement(member);
             url = member.WasAdded ? member.Url : url ?? member.Url;
-            if (state.Format < FormatVersions.ReadReplicas)
-            {
-                zone = member.Zone;
-            }
-
             if (url != member.Url || zone != member.Zone)
             {
                 config = config.With(member with { Url = url, Zone = zone });

@@ -11,10 +11,11 @@ internal sealed class Membership(RaftState state)
     // The startup settings that this leader has appended; null if there are none, or once they are committed.
     private ClusterSettings? _uncommittedStartupSettings;
 
-    // The latest format that all nodes can read. It is 0 while a node is disconnected, because that node may come back
-    // with an older release.
-    private int CommonFormat =>
-        state.Peers.Select(peer => peer.IsConnected ? peer.Format : 0).Append(state.Options.Format).Min();
+    // The latest format that all nodes can read. A node that is disconnected may come back with an older release.
+    private int CommonFormat => state.Peers
+        .Select(peer => peer.IsConnected ? peer.Format : FormatVersions.OldestPeer)
+        .Append(state.Options.Format)
+        .Min();
 
     /// <summary>Creates a cluster. Its bootstrap configuration precedes the log and takes effect immediately.</summary>
     /// <param name="getStoreId">Returns the store with which a peer has responded.</param>
@@ -142,7 +143,8 @@ internal sealed class Membership(RaftState state)
     /// </summary>
     public void AppendInitialConfig()
     {
-        var config = state.Log.ConfigAt(state.LastIndex)! with { Format = state.Format };
+        var format = Math.Max(state.Format, FormatVersions.OldestPeer);
+        var config = state.Log.ConfigAt(state.LastIndex)! with { Format = format };
         var previous = state.StartupSettings;
         var current = state.Options.Settings;
         var isPreferredLeader = config.Settings.PreferredLeader == state.Options.NodeId;

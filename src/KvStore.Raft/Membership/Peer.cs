@@ -24,7 +24,7 @@ public sealed class Peer
     public bool IsConnected { get; internal set; }
 
     /// <summary>The newest format version that the peer can read, as announced when it last connected.</summary>
-    public int Format { get; internal set; } = FormatVersions.Oldest;
+    public int Format { get; internal set; } = FormatVersions.OldestPeer;
 
     /// <summary>
     /// The monotonic time of the peer's last message; null if it has sent none. A leader counts only responses.

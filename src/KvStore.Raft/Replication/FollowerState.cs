@@ -13,19 +13,15 @@ internal sealed class FollowerState(
     private long _leaderCommitIndex;
     private long _readIndexRound;
     private long _leaseRequestMs;
-    private int _leaseDurationMs;
     private IReadOnlyList<long> _followerVisibleIndexes = [];
 
     public Peer Leader => leader;
 
     /// <summary>The lease that the leader has last asked for, which tells how long its round trips take.</summary>
-    public TimeSpan LeaseDuration => LeaderLease.GetDuration(_leaseDurationMs);
+    public TimeSpan LeaseDuration { get; private set; } = LeaderLease.MaxDuration;
 
     /// <summary>How long the leader may be silent. Lost packets are resent later on a slower link.</summary>
-    /// <remarks>A leader before format 8 sends one heartbeat a second, and nothing while it is busy.</remarks>
-    public TimeSpan ElectionTimeout => leader.Format < FormatVersions.FitnessReports
-        ? TimeSpans.Max(state.Timeouts.Election, state.Timeouts.Inactivity)
-        : state.Timeouts.Election + LeaseDuration - LeaderLease.MinDuration;
+    public TimeSpan ElectionTimeout => state.Timeouts.Election + LeaseDuration - LeaderLease.MinDuration;
 
     /// <summary>Whether the leader has entered a later term, so that its traffic is no sign of a leader.</summary>
     public bool HasLeaderSteppedDown { get; private set; }
@@ -168,7 +164,7 @@ internal sealed class FollowerState(
             IsStopping = state.IsStopping,
             IsApplyBehind = state.IsApplyBehind,
             LeaseRequestMs = _leaseRequestMs,
-            LeaseDurationMs = _leaseDurationMs,
+            LeaseDurationMs = (int)LeaseDuration.TotalMilliseconds,
             Health = state.Health,
         });
         _needsResponse = false;
@@ -180,7 +176,7 @@ internal sealed class FollowerState(
     private void GrantLease(AppendEntries request)
     {
         _leaseRequestMs = request.LeaseRequestMs;
-        _leaseDurationMs = request.LeaseDurationMs;
+        LeaseDuration = TimeSpan.FromMilliseconds(request.LeaseDurationMs);
         var expiresAt = state.Now + LeaderLease.GetGrantDuration(LeaseDuration);
         var earlier = state.GrantedLease;
         if (earlier.ExpiresAt > expiresAt && (earlier.HolderId ?? leader.Id) == leader.Id)

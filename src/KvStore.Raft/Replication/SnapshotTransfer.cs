@@ -17,8 +17,6 @@ internal sealed class SnapshotTransfer(RaftState state)
     private static readonly TimeSpan MinSuspension = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan MaxSuspension = TimeSpan.FromHours(1);
 
-    private static readonly TimeSpan WaitPerChunk = TimeSpan.FromMilliseconds(1);
-
     private IncomingSnapshot? _incoming;
 
     /// <summary>
@@ -122,7 +120,7 @@ internal sealed class SnapshotTransfer(RaftState state)
             {
                 peer.Snapshot = null;
             }
-            else if (!snapshot.IsSuspended && state.Now - snapshot.LastChunkSentAt > GetStallTimeout(peer, snapshot))
+            else if (!snapshot.IsSuspended && state.Now - snapshot.LastChunkSentAt > RaftState.ResponseTimeout)
             {
                 snapshot.IsSuspended = true;
                 snapshot.HasStalled = true;
@@ -202,13 +200,6 @@ internal sealed class SnapshotTransfer(RaftState state)
         state.IsHardStateDirty = true;
         state.Output.Emit(new RaftEvent.SnapshotInstalled(peer.Id, firstChunk.Index));
     }
-
-    // An earlier release cannot resume, so the more it has received, the longer it is waited for. The running time
-    // would not do, because a lossy link prolongs it without any progress.
-    private static TimeSpan GetStallTimeout(Peer peer, OutgoingSnapshot snapshot) =>
-        peer.Format >= FormatVersions.ReadReplicas
-            ? RaftState.ResponseTimeout
-            : TimeSpans.Min(RaftState.ResponseTimeout + (snapshot.ReceivedChunkCount * WaitPerChunk), MinSuspension);
 
     // Without the entries that follow the snapshot, the peer would need another one right afterwards. And while
     // another node leads, the peer gets a snapshot from that. Resuming saves the chunks that have arrived, but a new

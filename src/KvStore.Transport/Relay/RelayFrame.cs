@@ -41,7 +41,7 @@ public enum RelayFrame : byte
 
     /// <summary>
     /// The <see cref="RelayProtocol.StreamIds"/> command for the first unanswered request. It holds until that is
-    /// answered, and only releases with receipts know it.
+    /// answered.
     /// </summary>
     StreamIds = (byte)'I',
 

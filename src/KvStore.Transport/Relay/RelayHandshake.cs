@@ -9,9 +9,9 @@ namespace KvStore.Transport;
 public sealed record RelayHandshake(long ClientId, IPEndPoint ClientAddress, RelayAttempt Attempt)
 {
     private const int ArgumentCount = 8;
-    private const int ReaderArgumentCount = 11; // An earlier release refuses these, and so accepts no writes.
+    private const int ReaderArgumentCount = 11;
 
-    /// <summary>The proxy's <c>ZONE</c>; null for none. An earlier release neither sends nor reads it.</summary>
+    /// <summary>The proxy's <c>ZONE</c>; null for none.</summary>
     public string? Zone { get; init; }
 
     /// <summary>Null for a client of the primary endpoint.</summary>

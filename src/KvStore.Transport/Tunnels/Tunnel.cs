@@ -27,9 +27,6 @@ public sealed class Tunnel(
     /// <summary>How often the opening side sends a heartbeat.</summary>
     public static readonly TimeSpan HeartbeatInterval = TimeSpan.FromMilliseconds(500);
 
-    // It is shorter than a proxy's wait for the answer to its handshake.
-    private static readonly TimeSpan FirstHeartbeatTimeout = TimeSpan.FromSeconds(3);
-
     private const int HeartbeatStreamId = 0;
     private const int HeaderBytes = 1 + (2 * sizeof(int));
     private const int ReceiveBufferBytes = 32 << 10;
@@ -46,7 +43,6 @@ public sealed class Tunnel(
 
     private readonly ConcurrentDictionary<int, TunnelStream> _streams = [];
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly TaskCompletionSource _firstHeartbeat = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long _heartbeatCount;
     private int _silentIntervals; // Counted rather than timed, so that a pause of this process does not count.
 
@@ -85,16 +81,6 @@ public sealed class Tunnel(
     /// <exception cref="InvalidDataException">The other side has violated the protocol.</exception>
     public Task RunAsync() =>
         Task.WhenAll(CloseAfterAsync(SendAsync()), CloseAfterAsync(ReceiveAsync()), CloseAfterAsync(WatchAsync()));
-
-    /// <summary>Returns whether the other side has stayed connected for a while without any heartbeat.</summary>
-    /// <remarks>The opening side sends one when it starts, but its first streams can precede that.</remarks>
-    public async ValueTask<bool> LacksHeartbeatsAsync()
-    {
-        Task arrivedOrClosed = Task.WhenAny(_firstHeartbeat.Task, _closed.Task);
-        await arrivedOrClosed.WaitAsync(FirstHeartbeatTimeout, Time)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        return HeartbeatCount == 0 && !IsClosed;
-    }
 
     /// <summary>Opens a stream. It can be written at once.</summary>
     /// <param name="account">Is charged for the stream's buffers, until the stream is disposed.</param>
@@ -338,7 +324,6 @@ public sealed class Tunnel(
                 break;
             case TunnelFrame.Acknowledge when streamId == HeartbeatStreamId:
                 Interlocked.Increment(ref _heartbeatCount);
-                _firstHeartbeat.TrySetResult();
                 if (accept is not null)
                 {
                     SendHeartbeat();

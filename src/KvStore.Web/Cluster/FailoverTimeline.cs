@@ -149,10 +149,7 @@ public sealed class FailoverTimeline
         var previousTerm = previous.Status!.Term;
         var title = $"`{leader.Id}` becomes leader in term {status.Term}";
         var isDifferentNode = leader.Id != previous.Id;
-        var isFailback = status.LeaderChange?.Reason is null or "unknown" // An earlier release gives no reason.
-            ? isDifferentNode && leader.Id == status.PreferredLeader
-            : status.LeaderChange.Reason == "preferred";
-        if (isFailback)
+        if (status.LeaderChange?.Reason == "preferred")
         {
             Record(
                 FailoverEventKind.LeaderElected,

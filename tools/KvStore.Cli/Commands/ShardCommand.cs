@@ -170,10 +170,6 @@ internal sealed class ShardCommand : ClusterCommand
                 var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader().Address;
                 var info = await new ShardClient(client.Nodes).GetShardAsync(leader, cancellationToken);
                 environments.Add(await ShardEnvironment.ReadAsync(client.Nodes, leader, info, cancellationToken));
-                if (info.Settings is null)
-                {
-                    Context.WriteWarnings($"Until {name} is upgraded, BACKUP_URL is its only variable to be compared.");
-                }
             }
             catch (NodeException e)
             {

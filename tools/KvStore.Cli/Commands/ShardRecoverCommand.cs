@@ -80,16 +80,7 @@ internal sealed class ShardRecoverCommand : ClusterCommand
                 throw new CliException($"The recovery has not finished. {unfinished} Then run the command again.");
             }
 
-            try
-            {
-                await ApplyAsync(new ShardClient(cluster.Nodes), shards, plan, cancellationToken);
-            }
-            catch (NodeException e) when (e.StatusCode == HttpStatusCode.NotFound)
-            {
-                throw new CliException(
-                    "A shard does not support recovery. Upgrade all nodes that remain, and run the command again.", e);
-            }
-
+            await ApplyAsync(new ShardClient(cluster.Nodes), shards, plan, cancellationToken);
             await Task.Delay(PollInterval, cancellationToken);
             shards = await PollAsync(cluster, cancellationToken);
             plan = Plan(shards);

@@ -60,10 +60,8 @@ internal sealed partial class ShardingCheck(RespClient redis)
     {
         var calls = redis.ExecuteOrThrow("INFO", "commandstats").ToText();
         AddIf(WasCalled("swapdb"), "SWAPDB has been used, and would be refused.");
-
-        // A node of commit d99d124e has no count that leaves out the probes of clients which need no Sentinel.
         var lookups = SentinelLookups().Match(redis.ExecuteOrThrow("INFO", "stats").ToText());
-        var usesSentinel = lookups.Success ? lookups.Groups["count"].Value != "0" : WasCalled("sentinel");
+        var usesSentinel = lookups.Groups["count"].Value != "0";
         AddIf(usesSentinel, "A client finds the leader with SENTINEL, and would reach only one shard.");
         AddIf(
             WasCalled("scan") || WasCalled("keys") || WasCalled("flushdb") || WasCalled("flushall"),

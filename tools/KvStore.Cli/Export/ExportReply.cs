@@ -79,9 +79,7 @@ internal sealed class ExportReply
         }
 
         var error = reply.ToText();
-        var message = error.StartsWith("ERR unknown command", StringComparison.Ordinal)
-            ? "The nodes cannot export yet. Upgrade them first."
-            : error[(error.StartsWith("ERR ", StringComparison.Ordinal) ? "ERR ".Length : 0)..];
+        var message = error[(error.StartsWith("ERR ", StringComparison.Ordinal) ? "ERR ".Length : 0)..];
         throw new SourceException(
             message, TransientErrors.Any(code => error.StartsWith(code, StringComparison.Ordinal)));
     }

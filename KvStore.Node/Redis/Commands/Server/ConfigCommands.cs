@@ -202,15 +202,7 @@ internal static class ConfigCommands
 
         Reply Set(Transaction txn, Arguments request)
         {
-            if (txn.Source.SupportsEviction)
-            {
-                txn.SetEviction(eviction);
-            }
-            else if (!KeepsEviction(txn.Source))
-            {
-                return Reply.Error($"ERR CONFIG SET failed - {EvictionOperations.UnsupportedMessage}");
-            }
-
+            txn.SetEviction(eviction);
             if (events is { } flags)
             {
                 txn.SetKeyspaceEvents(flags);

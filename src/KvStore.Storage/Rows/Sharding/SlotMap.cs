@@ -68,14 +68,6 @@ public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ra
     /// <summary>Whether the store may have keys that it does not own, which no client may see.</summary>
     public bool HasForeignKeys => IsReplaced || Move is { Phase: not MovePhase.Exporting };
 
-    /// <summary>The oldest data format whose nodes would not misread the map.</summary>
-    public int RequiredFormat => IsReplaced
-        || Generations.Count > 0
-        || Move is { IsInterrupted: true } or { TimeShiftMs: not 0 }
-        || Members.Any(member => member.Incarnation > 0)
-            ? FormatVersions.ShardIdentity
-            : FormatVersions.Sharding;
-
     /// <summary>Decodes the result of <see cref="ToBytes"/>.</summary>
     /// <exception cref="FormatException">The bytes are no valid map.</exception>
     public static SlotMap Parse(ReadOnlySpan<byte> bytes)

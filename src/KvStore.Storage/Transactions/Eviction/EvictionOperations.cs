@@ -3,16 +3,12 @@ namespace KvStore.Storage;
 /// <summary>The operations of a <see cref="Transaction"/> that concern limits and eviction.</summary>
 public static class EvictionOperations
 {
-    /// <summary>Why settings cannot be changed unless the source <see cref="KeySource.SupportsEviction"/>.</summary>
-    public const string UnsupportedMessage =
-        "Limits and eviction need data format 6, to which the cluster moves once all nodes are upgraded and connected.";
-
     /// <summary>Returns the limit and the policy of the selected database.</summary>
     public static EvictionGroup GetEvictionGroup(this Transaction txn) =>
         txn.Source.GetEviction(txn.Catalog).GetGroup(txn.Database);
 
     /// <summary>Changes settings for the whole cluster.</summary>
-    /// <param name="changes">Each must be valid. The source must <see cref="KeySource.SupportsEviction"/>.</param>
+    /// <param name="changes">Each must be valid.</param>
     public static void SetEviction(this Transaction txn, IEnumerable<(EvictionParameter, string)> changes)
     {
         var settings = txn.Catalog.Eviction.With(changes);

@@ -349,11 +349,6 @@ internal sealed record NodeOptions : ReplicaOptions
             settings.AddError("FOLLOWER_READS", "stale or linearizable: what Redis clients read on a follower's port");
         }
 
-        if (settings.GetString("ALLOW_SHORT_SECRET") is not (null or "true" or "false"))
-        {
-            settings.AddError("ALLOW_SHORT_SECRET", "true or false: whether a short CLUSTER_SECRET is accepted");
-        }
-
         // Some shells and env files keep the quotes, which would then become part of the directory name.
         if (settings.GetString("DATA_DIR") is ['"' or '\'', ..])
         {
@@ -386,13 +381,12 @@ internal sealed record NodeOptions : ReplicaOptions
             settings.AddError("PREFERRED_LEADER", "a voter, because a read replica never leads");
         }
 
-        // All nodes must have the same secret, so a rolling upgrade cannot replace a short one.
-        if (ClusterSecret is { Length: < MinSecretLength } && settings.GetString("ALLOW_SHORT_SECRET") != "true")
+        if (ClusterSecret is { Length: < MinSecretLength })
         {
             settings.AddError(
                 "CLUSTER_SECRET",
-                $"at least {MinSecretLength} characters long, such as the output of 'openssl rand -hex 32'. To keep "
-                + "this one until you can restart all nodes with another, set ALLOW_SHORT_SECRET=true",
+                $"at least {MinSecretLength} characters long, such as the output of 'openssl rand -hex 32'. Restart "
+                + "all nodes and proxies together with the new one",
                 isSecret: true);
         }
 

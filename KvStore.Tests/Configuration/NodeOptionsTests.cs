@@ -107,15 +107,6 @@ public sealed class NodeOptionsTests
         StringComparison.Ordinal);
 
     [Fact]
-    public void A_short_secret_can_be_allowed_for_a_rolling_upgrade()
-    {
-        var options = Read(
-            ("NODE_ID", "leader"), ("NODES", ThreeNodes), ("CLUSTER_SECRET", "short"), ("ALLOW_SHORT_SECRET", "true"));
-
-        Assert.Equal("short", options.ClusterSecret);
-    }
-
-    [Fact]
     public void A_single_node_has_a_write_quorum_of_zero()
     {
         (string, string)[] single = [("NODE_ID", "dev"), ("NODES", "dev=http://localhost:8000")];

@@ -33,7 +33,6 @@ public abstract class InProcessHost : NodeEndpoint
         ["WRITE_TIMEOUT_MS"] = $"{WriteTimeoutMs}",
         ["CLUSTER_SECRET"] = "",
         ["CLUSTER_SECRET_FILE"] = "",
-        ["ALLOW_SHORT_SECRET"] = "",
         ["ALLOWED_HOSTS"] = "",
         ["TLS_CERT_FILE"] = "",
         ["TLS_KEY_FILE"] = "",

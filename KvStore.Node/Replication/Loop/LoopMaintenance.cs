@@ -70,6 +70,10 @@ internal sealed class LoopMaintenance(
             {
                 thread.FailFast(e);
             }
+            catch (Exception e)
+            {
+                thread.FailFast($"its periodic maintenance failed: {e}");
+            }
         }
     }
 }

@@ -5,7 +5,7 @@ namespace KvStore.Node.Replication;
 
 /// <summary>
 /// The thread of the replication loop, which alternates between waiting and <see cref="Replica.RunIteration"/>. The
-/// process is killed if an iteration fails.
+/// process exits if an iteration fails.
 /// </summary>
 /// <param name="checkConnections">
 /// Called before each iteration, with whether the process was paused, the leader's ID, and its term if it
@@ -39,9 +39,12 @@ internal sealed class LoopThread(
         _thread.Start();
     }
 
-    /// <summary>Kills the process because of a disk failure.</summary>
+    /// <summary>Ends the process because of a disk failure.</summary>
     public void FailFast(StorageException e) => FailFast(
         $"its disk failed. {e.Message} Restart the node once the disk is repaired; no acknowledged write is lost.");
+
+    /// <inheritdoc cref="ProcessExit.FailFast"/>
+    public void FailFast(string reason) => ProcessExit.FailFast(nodeId, reason);
 
     /// <summary>Stops the loop and the work that it has started, after which the store can be closed.</summary>
     public void Dispose()
@@ -87,6 +90,4 @@ internal sealed class LoopThread(
             FailFast($"the replication loop failed: {e}");
         }
     }
-
-    private void FailFast(string reason) => ProcessExit.FailFast(nodeId, reason);
 }

@@ -6,11 +6,11 @@ namespace KvStore.Node.Replication;
 
 /// <summary>
 /// Checks once a second that the replication loop and the socket threads make progress. It reports a thread that does
-/// not, and kills the process if the thread stays blocked or busy, because the cluster copes better with a dead node
+/// not, and ends the process if the thread stays blocked or busy, because the cluster copes better with a dead node
 /// than with a stuck one. Dedicated threads are meant for long work, and are not watched.
 /// </summary>
 /// <param name="setSocketsStalled">Told after each check whether a socket thread is stalled (Rule 13).</param>
-/// <param name="exit">Kills the process, for a reason that completes "The node is exiting because …".</param>
+/// <param name="exit">Ends the process, for a reason that completes "The node is exiting because …".</param>
 internal sealed class Watchdog(
     string nodeId,
     SocketThreads sockets,

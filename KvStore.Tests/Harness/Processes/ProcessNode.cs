@@ -21,6 +21,9 @@ internal sealed class ProcessNode(
     /// <summary>The program's arguments, such as <c>proxy</c>.</summary>
     public IReadOnlyList<string> Arguments { get; init; } = [];
 
+    /// <summary>A command that runs the program as its only child, such as <c>unshare --fork</c>.</summary>
+    public IReadOnlyList<string> Wrapper { get; set; } = [];
+
     /// <summary>The URL through which the node joins when it starts; null to start with <c>NODES</c>.</summary>
     public string? JoinUrl { get; set; }
 
@@ -41,7 +44,8 @@ internal sealed class ProcessNode(
 
         // An earlier release comes with a link to the .NET that it was made for.
         var dotnet = Path.Combine(Build, "dotnet") is var link && File.Exists(link) ? link : "dotnet";
-        string[] command = [.. commandPrefix, dotnet, Path.Combine(Build, "KvStore.Node.dll"), .. Arguments];
+        string[] command =
+            [.. commandPrefix, .. Wrapper, dotnet, Path.Combine(Build, "KvStore.Node.dll"), .. Arguments];
         var start = new ProcessStartInfo(command[0], command[1..])
         {
             RedirectStandardOutput = true,
@@ -97,6 +101,18 @@ internal sealed class ProcessNode(
         await WaitForExitAsync();
     }
 
+    /// <summary>Waits until the process has exited, and returns its exit code.</summary>
+    public async Task<int> WaitForExitAsync()
+    {
+        IsRunning = false;
+        await _process!.WaitForExitAsync().WaitAsync(Eventually.Deadline);
+        var exitCode = _process.ExitCode;
+        Clock.CleanUp();
+        _process.Dispose();
+        _process = null;
+        return exitCode;
+    }
+
     /// <summary>Pauses the node with SIGSTOP. It keeps its ports and connections open, but does nothing.</summary>
     public Task PauseAsync()
     {
@@ -112,15 +128,10 @@ internal sealed class ProcessNode(
     }
 
     /// <summary>Delays every fsync until <see cref="RestoreDiskSpeedAsync"/>. This needs <c>strace</c>.</summary>
-    public void SlowDownDisk(TimeSpan fsyncDelay)
-    {
-        string[] arguments =
-        [
-            "--follow-forks", $"--attach={ProcessId}", "--output=/dev/null", "--trace=fdatasync",
-            $"--inject=fdatasync:delay_enter={fsyncDelay.TotalMicroseconds:0}",
-        ];
-        _tracers.Add(Process.Start(new ProcessStartInfo("strace", arguments) { RedirectStandardError = true })!);
-    }
+    public void SlowDownDisk(TimeSpan fsyncDelay) => InjectIntoFsync($"delay_enter={fsyncDelay.TotalMicroseconds:0}");
+
+    /// <summary>Makes every fsync fail with EIO. This needs <c>strace</c>.</summary>
+    public void FailDisk() => InjectIntoFsync("error=EIO");
 
     /// <summary>Ends <see cref="SlowDownDisk"/>. On SIGTERM, strace detaches and the node keeps running.</summary>
     public async Task RestoreDiskSpeedAsync()
@@ -171,12 +182,14 @@ internal sealed class ProcessNode(
         return ChildProcess.RunCheckedAsync("kill", $"-{signal}", $"{ProcessId}");
     }
 
-    private async Task WaitForExitAsync()
+    private void InjectIntoFsync(string fault)
     {
-        IsRunning = false;
-        await _process!.WaitForExitAsync().WaitAsync(Eventually.Deadline);
-        Clock.CleanUp();
-        _process.Dispose();
-        _process = null;
+        var target = Wrapper is [] ? $"{ProcessId}" : File.ReadAllText($"/proc/{ProcessId}/task/{ProcessId}/children");
+        string[] arguments =
+        [
+            "--follow-forks", $"--attach={target.Trim()}", "--output=/dev/null", "--trace=fdatasync",
+            $"--inject=fdatasync:{fault}",
+        ];
+        _tracers.Add(Process.Start(new ProcessStartInfo("strace", arguments) { RedirectStandardError = true })!);
     }
 }

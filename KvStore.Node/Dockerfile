@@ -21,6 +21,7 @@ COPY KvStore.Node/KvStore.Node.csproj KvStore.Node/
 RUN dotnet restore tools/KvStore.Cli --use-current-runtime && dotnet restore KvStore.Node --use-current-runtime
 
 COPY KvStore.ServiceDefaults KvStore.ServiceDefaults
+COPY src/Shared src/Shared
 COPY src/KvStore.Client src/KvStore.Client
 COPY src/KvStore.Raft src/KvStore.Raft
 COPY src/KvStore.Storage src/KvStore.Storage

@@ -69,12 +69,9 @@ public sealed class DataDirectory(
             }
 
             // The marker comes first, so that no crash leaves an empty store that passes for a new node's.
-            using (var marker = File.Create(_markerPath))
-            {
-                marker.Flush(flushToDisk: true);
-            }
-
+            DurableFile.Write(_markerPath, []);
             Directory.Move(_databasePath, _setAsidePath);
+            DurableFile.SyncDirectory(path);
         }
         catch (IOException e) when (DiskFullException.IsCauseOf(e))
         {
@@ -116,7 +113,7 @@ public sealed class DataDirectory(
             }
 
             // The free space shows neither a user's quota nor a lack of inodes.
-            Directory.CreateDirectory(path);
+            DurableFile.CreateDirectory(path);
             using var probe = File.OpenHandle(
                 Path.Combine(path, "probe"),
                 FileMode.Create,

@@ -86,6 +86,8 @@ public sealed class NodeStore : IDisposable
         PrivateFiles.RestrictTree(archivePath);
         PrivateFiles.RestrictTree(Path.Combine(directory, DataDirectory.SetAsideName));
 
+        // RocksDB fsyncs its own directory, but not that directory's entry in the parent.
+        DurableFile.CreateDirectory(databasePath);
         var engine = new RocksDbEngine(databasePath, cacheBytes, isDamaged, quotaBytes);
         try
         {

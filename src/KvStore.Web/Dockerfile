@@ -12,6 +12,7 @@ COPY src/KvStore.Web/KvStore.Web.csproj src/KvStore.Web/
 RUN dotnet restore src/KvStore.Web --use-current-runtime
 
 COPY KvStore.ServiceDefaults KvStore.ServiceDefaults
+COPY src/Shared src/Shared
 COPY src/KvStore.Client src/KvStore.Client
 COPY src/KvStore.Resp src/KvStore.Resp
 COPY src/KvStore.Transport src/KvStore.Transport

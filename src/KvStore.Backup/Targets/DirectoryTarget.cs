@@ -1,15 +1,12 @@
-using System.ComponentModel;
-using System.Runtime.InteropServices;
 using KvStore.Storage;
 
 namespace KvStore.Backup;
 
 /// <summary>Keeps each object in a file. Several processes can share the directory, for example over NFS.</summary>
 /// <remarks>
-/// A put writes a temporary file, fsyncs it, renames it and fsyncs the directory, so a crash leaves either the whole
-/// object or none. The first put creates the directory; until then, the target is empty.
+/// A put writes a <see cref="DurableFile"/>. The first one creates the directory; until then, the target is empty.
 /// </remarks>
-internal sealed partial class DirectoryTarget(string path) : IBackupTarget
+internal sealed class DirectoryTarget(string path) : IBackupTarget
 {
     /// <summary>The subdirectory for unfinished files. No object's name starts with a dot.</summary>
     internal const string TemporaryDirectoryName = ".tmp";
@@ -111,37 +108,18 @@ internal sealed partial class DirectoryTarget(string path) : IBackupTarget
     private void Write(string file, ReadOnlySpan<byte> content)
     {
         var temporaryDirectory = Path.Combine(Location, TemporaryDirectoryName);
-        CreateDirectory(temporaryDirectory);
+        DurableFile.CreateDirectory(temporaryDirectory);
         DeleteAbandonedFiles(temporaryDirectory);
-        var temporaryFile = Path.Combine(temporaryDirectory, $"{Guid.NewGuid():N}");
-        try
-        {
-            using (var handle = File.OpenHandle(temporaryFile, FileMode.CreateNew, FileAccess.Write))
-            {
-                PrivateFiles.Restrict(temporaryFile);
-                RandomAccess.Write(handle, content, fileOffset: 0);
-                RandomAccess.FlushToDisk(handle);
-            }
-
-            Publish(temporaryFile, file);
-        }
-        catch
-        {
-            File.Delete(temporaryFile);
-            throw;
-        }
-    }
-
-    private static void Publish(string temporaryFile, string file)
-    {
-        var directory = Path.GetDirectoryName(file)!;
+        using var durable = new DurableFile(file, Path.Combine(temporaryDirectory, $"{Guid.NewGuid():N}"));
+        durable.Stream.Write(content);
+        durable.Close();
         for (var attempt = 1; ; attempt++)
         {
             try
             {
-                CreateDirectory(directory);
-                File.Move(temporaryFile, file, overwrite: true);
-                break;
+                DurableFile.CreateDirectory(Path.GetDirectoryName(file)!);
+                durable.Publish(overwrite: true);
+                return;
             }
             catch (IOException e)
                 when (e is DirectoryNotFoundException or FileNotFoundException && attempt < MaxRenameAttempts)
@@ -149,8 +127,6 @@ internal sealed partial class DirectoryTarget(string path) : IBackupTarget
                 // A concurrent delete removed the directory while it was empty.
             }
         }
-
-        SyncDirectory(directory);
     }
 
     private static void DeleteAbandonedFiles(string temporaryDirectory)
@@ -240,51 +216,4 @@ internal sealed partial class DirectoryTarget(string path) : IBackupTarget
             // The directory holds other objects.
         }
     }
-
-    // A new directory survives a crash only if its entry in the parent does.
-    private static void CreateDirectory(string directory)
-    {
-        if (Directory.Exists(directory) || Path.GetDirectoryName(directory) is not { } parent)
-        {
-            return;
-        }
-
-        CreateDirectory(parent);
-        Directory.CreateDirectory(directory);
-        PrivateFiles.Restrict(directory);
-        SyncDirectory(parent);
-    }
-
-    // .NET cannot open a directory. Windows has no equivalent call; NTFS journals the rename.
-    private static void SyncDirectory(string directory)
-    {
-        const int NoSuchEntry = 2;
-        const int InvalidArgument = 22;
-        if (OperatingSystem.IsWindows())
-        {
-            return;
-        }
-
-        var descriptor = Open(directory, flags: 0);
-        var error = descriptor < 0 || Fsync(descriptor) != 0 ? Marshal.GetLastPInvokeError() : 0;
-        if (descriptor >= 0)
-        {
-            _ = Close(descriptor);
-        }
-
-        // A concurrent delete may have removed the directory, and some network file systems cannot fsync one.
-        if (error is not (0 or NoSuchEntry or InvalidArgument))
-        {
-            throw new IOException($"The fsync of {directory} failed: {new Win32Exception(error).Message}.");
-        }
-    }
-
-    [LibraryImport("libc", EntryPoint = "open", StringMarshalling = StringMarshalling.Utf8, SetLastError = true)]
-    private static partial int Open(string path, int flags);
-
-    [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
-    private static partial int Fsync(int descriptor);
-
-    [LibraryImport("libc", EntryPoint = "close")]
-    private static partial int Close(int descriptor);
 }

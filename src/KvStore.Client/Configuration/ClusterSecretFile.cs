@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 
 namespace KvStore.Client;
@@ -7,7 +5,7 @@ namespace KvStore.Client;
 /// <summary>
 /// The file through which a cluster's processes share a generated secret when <c>CLUSTER_SECRET</c> is not set.
 /// </summary>
-public static partial class ClusterSecretFile
+public static class ClusterSecretFile
 {
     private const int SecretLength = 64;
 
@@ -33,49 +31,18 @@ public static partial class ClusterSecretFile
         return secret.Length > 0 ? secret : throw new InvalidDataException("The file is empty.");
     }
 
-    // Writes a temporary file and publishes it with an atomic operation that fails if the target exists.
+    // If a crash lost the secret, restarted nodes would generate another, which those that kept running would refuse.
     private static void CreateIfAbsent(string path)
     {
-        var temporaryPath = $"{path}.{Guid.NewGuid():N}";
+        using var file = new DurableFile(path, $"{path}.{Guid.NewGuid():N}");
+        file.Stream.Write(Encoding.ASCII.GetBytes(RandomNumberGenerator.GetHexString(SecretLength, lowercase: true)));
         try
         {
-            WriteDurably(temporaryPath, RandomNumberGenerator.GetHexString(SecretLength, lowercase: true));
-
-            // On Unix, File.Move checks for the target and then renames, so it could replace a file created in between.
-            if (OperatingSystem.IsWindows())
-            {
-                File.Move(temporaryPath, path, overwrite: false);
-            }
-            else if (Link(temporaryPath, path) != 0)
-            {
-                throw new IOException(new Win32Exception(Marshal.GetLastPInvokeError()).Message);
-            }
+            file.Publish(overwrite: false);
         }
-        catch (IOException) when (File.Exists(path))
+        catch (IOException) when (!file.IsPublished && File.Exists(path))
         {
             // Another process won the race, and its secret is used.
         }
-        finally
-        {
-            File.Delete(temporaryPath);
-        }
     }
-
-    // The secret is fsynced before it is published. If a crash lost it, restarted nodes would generate another secret
-    // and could no longer authenticate with the nodes that kept running.
-    private static void WriteDurably(string path, string secret)
-    {
-        var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write };
-        if (!OperatingSystem.IsWindows())
-        {
-            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        }
-
-        using var file = new FileStream(path, options);
-        file.Write(Encoding.ASCII.GetBytes(secret));
-        file.Flush(flushToDisk: true);
-    }
-
-    [LibraryImport("libc", EntryPoint = "link", StringMarshalling = StringMarshalling.Utf8, SetLastError = true)]
-    private static partial int Link(string existingPath, string newPath);
 }

@@ -62,21 +62,9 @@ internal sealed partial class EnvFile(string path)
     /// <summary>Replaces the file atomically. On Unix, only its owner can read it.</summary>
     public void Save()
     {
-        var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write };
-        if (!OperatingSystem.IsWindows())
-        {
-            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        }
-
-        var partialPath = $"{path}.partial";
-        File.Delete(partialPath);
-        using (var file = new FileStream(partialPath, options))
-        {
-            file.Write(Encoding.UTF8.GetBytes(string.Join('\n', _lines) + '\n'));
-            file.Flush(flushToDisk: true);
-        }
-
-        File.Move(partialPath, path, overwrite: true);
+        using var file = new DurableFile(path, $"{path}.partial"); // Git ignores this name too.
+        file.Stream.Write(Encoding.UTF8.GetBytes(string.Join('\n', _lines) + '\n'));
+        file.Publish(overwrite: true);
     }
 
     // Compose cannot encode a value, so a URI uses a second variable. Returns the name of that one.

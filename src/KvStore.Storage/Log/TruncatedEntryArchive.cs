@@ -10,13 +10,14 @@ namespace KvStore.Storage;
 internal sealed class TruncatedEntryArchive(string directory)
 {
     private const int MaxFiles = 20;
+    private const int BufferChars = 16 << 10;
 
     /// <summary>Writes the entries to a new file, fsyncs it, and deletes the oldest files over the limit.</summary>
     /// <param name="entries">At least one entry, in log order.</param>
     /// <param name="catalog">The catalog before the first entry.</param>
     public void Save(List<Entry> entries, DatabaseCatalog catalog)
     {
-        Directory.CreateDirectory(directory);
+        DurableFile.CreateDirectory(directory);
         var newestFirst = new DirectoryInfo(directory).GetFiles().OrderByDescending(file => file.LastWriteTimeUtc);
         foreach (var oldFile in newestFirst.Skip(MaxFiles - 1))
         {
@@ -24,8 +25,8 @@ internal sealed class TruncatedEntryArchive(string directory)
         }
 
         var path = Path.Combine(directory, $"{entries[0].Index}-{entries[^1].Index}-term-{entries[^1].Term}.jsonl");
-        using var file = new FileStream(path, FileMode.Create);
-        using var writer = new StreamWriter(file);
+        using var file = new DurableFile(path);
+        var writer = new StreamWriter(file.Stream, bufferSize: BufferChars);
         foreach (var entry in entries.Where(entry => entry.IsWrite))
         {
             if (entry.DeletesAll)
@@ -56,7 +57,7 @@ internal sealed class TruncatedEntryArchive(string directory)
         }
 
         writer.Flush();
-        file.Flush(flushToDisk: true);
+        file.Publish(overwrite: true);
     }
 
     // Maps each swapped database to the one whose keys it has received, and each flushed database to null.

@@ -46,7 +46,7 @@ internal static class RestoreDirectory
             throw new CliException($"{directory} is not empty. Restore into a new or empty directory.");
         }
 
-        directory.Create();
+        DurableFile.CreateDirectory(path);
         try
         {
             return await fill();

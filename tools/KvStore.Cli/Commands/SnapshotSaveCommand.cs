@@ -41,53 +41,19 @@ internal sealed class SnapshotSaveCommand : ClusterCommand
     protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
         var path = Parsed.GetRequiredValue(_file);
-        if (Path.Exists(path))
-        {
-            throw new CliException($"{path} already exists. Delete it or choose another name.");
-        }
-
-        // The data goes to a temporary name first, so that a failure never leaves a partial file that looks valid.
-        var partialPath = $"{path}.part";
-        var file = CreateFile(partialPath);
-        string source;
-        long index;
-        try
-        {
-            await using (file)
-            {
-                source = Parsed.GetValue(_dataDirectory) is { } directory
-                    ? await ReadDataDirectoryAsync(directory, file, cancellationToken)
-                    : await DownloadAsync(file, cancellationToken);
-                file.Flush(flushToDisk: true);
-            }
-
-            index = await VerifyAsync(partialPath, cancellationToken);
-            File.Move(partialPath, path);
-        }
-        finally
-        {
-            File.Delete(partialPath);
-        }
+        using var file = OutputFile.Create(path);
+        var source = Parsed.GetValue(_dataDirectory) is { } directory
+            ? await ReadDataDirectoryAsync(directory, file.Stream, cancellationToken)
+            : await DownloadAsync(file.Stream, cancellationToken);
+        file.Close();
+        var index = await VerifyAsync(file.Stream.Name, cancellationToken);
+        DurableFile.PublishAll(file);
 
         var sizeBytes = new FileInfo(path).Length;
         WriteResult(
             new { File = path, Source = source, Index = index, SizeBytes = sizeBytes },
             $"Saved a snapshot of {source} at index {index} to {path} ({sizeBytes:N0} bytes).");
         return ExitCode.Success;
-    }
-
-    private static FileStream CreateFile(string path)
-    {
-        try
-        {
-            var file = new FileStream(path, FileMode.Create);
-            PrivateFiles.Restrict(path); // A leftover file keeps its permissions.
-            return file;
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            throw new CliException($"Cannot create the file. Choose an existing, writable directory. {e.Message}", e);
-        }
     }
 
     /// <returns>The ID of the node that sent the snapshot.</returns>

@@ -13,7 +13,7 @@ internal sealed class ExportFiles : IDisposable
 {
     private const int SyncIntervalBytes = 32 << 20;
 
-    private readonly Dictionary<string, (string Path, FileStream Stream)> _files = [];
+    private readonly Dictionary<string, (string Path, DurableFile File)> _files = [];
 
     /// <summary>Creates the files under temporary names.</summary>
     /// <param name="shards">Each gets a file with its name before the extension. An empty name adds nothing.</param>
@@ -25,7 +25,7 @@ internal sealed class ExportFiles : IDisposable
             foreach (var shard in shards)
             {
                 var own = shard == "" ? path : $"{Path.ChangeExtension(path, null)}-{shard}{Path.GetExtension(path)}";
-                _files[shard] = (own, Create(own));
+                _files[shard] = (own, OutputFile.Create(own));
             }
         }
         catch
@@ -52,9 +52,9 @@ internal sealed class ExportFiles : IDisposable
     /// <exception cref="IOException">The disk has failed, or the data is corrupt.</exception>
     public ExportedFile Write(string shard, ExportHeader header, Func<Action<ReadOnlySpan<byte>>, long> write)
     {
-        var (path, stream) = _files[shard];
+        var (path, file) = _files[shard];
+        var stream = file.Stream;
         var checksum = new Crc64(RdbPayload.Checksum);
-        var handle = stream.SafeFileHandle;
         var syncing = Task.CompletedTask;
         var nextSyncAt = (long)SyncIntervalBytes;
         var keyCount = write(piece =>
@@ -62,70 +62,31 @@ internal sealed class ExportFiles : IDisposable
             checksum.Append(piece);
             stream.Write(piece);
 
-            // The disk works while the next pieces arrive, so that little is left for the last sync.
             if (stream.Position >= nextSyncAt && syncing.IsCompleted)
             {
-                syncing.GetAwaiter().GetResult(); // Linux reports a failed write to only one sync.
-                syncing = Task.Run(() => RandomAccess.FlushToDisk(handle));
+                syncing.GetAwaiter().GetResult();
+                syncing = file.SyncInBackgroundAsync();
                 nextSyncAt = stream.Position + SyncIntervalBytes;
             }
         });
         syncing.GetAwaiter().GetResult();
-        stream.Flush(flushToDisk: true);
+        var sizeBytes = stream.Length;
+        file.Close();
 
         // The CRC of data that ends with its own CRC is 0.
-        return checksum.GetCurrentHashAsUInt64() == 0 && stream.Length > 0
-            ? new ExportedFile(path, shard == "" ? null : shard, header, keyCount, stream.Length)
+        return checksum.GetCurrentHashAsUInt64() == 0 && sizeBytes > 0
+            ? new ExportedFile(path, shard == "" ? null : shard, header, keyCount, sizeBytes)
             : throw new IOException("The data was corrupted on its way from the node.");
     }
 
     /// <summary>Gives the files their names.</summary>
-    public void Complete()
-    {
-        var moved = new List<string>();
-        try
-        {
-            foreach (var (path, stream) in _files.Values)
-            {
-                stream.Dispose();
-                File.Move(stream.Name, path);
-                moved.Add(path);
-            }
-        }
-        catch
-        {
-            moved.ForEach(File.Delete);
-            throw;
-        }
-    }
+    public void Complete() => DurableFile.PublishAll([.. _files.Values.Select(static entry => entry.File)]);
 
     public void Dispose()
     {
-        foreach (var (_, stream) in _files.Values)
+        foreach (var (_, file) in _files.Values)
         {
-            stream.Dispose();
-            File.Delete(stream.Name);
-        }
-    }
-
-    private static FileStream Create(string path)
-    {
-        if (Path.Exists(path))
-        {
-            throw new CliException($"{path} already exists. Delete it or choose another name.");
-        }
-
-        try
-        {
-            // Without a buffer, closing the file of a full disk does not fail again.
-            var stream = new FileStream(
-                $"{path}.part", FileMode.Create, FileAccess.Write, FileShare.None, bufferSize: 0);
-            PrivateFiles.Restrict(stream.Name); // A leftover file keeps its permissions.
-            return stream;
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            throw new CliException($"Cannot create the file. Choose an existing, writable directory. {e.Message}", e);
+            file.Dispose();
         }
     }
 }

@@ -123,6 +123,10 @@ internal sealed class User(string name, ByteString id)
         }
     }
 
+    /// <summary>Returns whether a password is one of the user's own. It is not meant to check a login.</summary>
+    public bool HasPassword(string password) =>
+        _passwordHashes.ContainsKey(HashPassword(Encoding.UTF8.GetBytes(password)));
+
     /// <summary>Returns whether the user is enabled and accepts the password. Compares in constant time.</summary>
     public bool AcceptsPassword(ReadOnlySpan<byte> password)
     {

@@ -12,7 +12,8 @@ namespace KvStore.Node.Redis;
 
 /// <summary>
 /// The ACL users of both the Redis and the HTTP listener. Users are rows of the state machine, so they are replicated
-/// and survive a failover. Until the default user is stored, it exists implicitly with all permissions.
+/// and survive a failover. Until the default user is stored, it exists implicitly with all permissions. It always has
+/// the password in <c>REDIS_PASSWORD</c>, if that is set.
 /// </summary>
 internal sealed class UserStore(
     NodeStore store, ClusterTime clock, NodeOptions options, CommandTable commands, NodeStatus node)
@@ -152,6 +153,11 @@ internal sealed class UserStore(
             }
         }
 
+        CommandException.ThrowIf(
+            user.IsEnabled && LacksConfiguredPassword(user),
+            "ERR REDIS_PASSWORD sets the default user's password, which ACL SETUSER cannot remove. Change that setting "
+            + "and restart the nodes. You can add further passwords, or disable the user with 'off'.");
+
         var newRow = new StoredUser { Id = user.Id, Rules = user.ToString() }.ToByteArray();
         if (newRow.Length - (row?.Length ?? 0) is > 0 and var growthBytes)
         {
@@ -198,7 +204,22 @@ internal sealed class UserStore(
         }
     }
 
-    private User Parse(string name, ReadOnlySpan<byte> row) => Parse(name, StoredUser.Parser.ParseFrom(row), commands);
+    // The row may be from before the password was set or changed, or from the backup of another cluster. The passwords
+    // of such a row must not stay valid.
+    private User Parse(string name, ReadOnlySpan<byte> row)
+    {
+        var user = Parse(name, StoredUser.Parser.ParseFrom(row), commands);
+        if (LacksConfiguredPassword(user))
+        {
+            user.Apply("resetpass", commands);
+            user.Apply($">{options.RedisPassword}", commands);
+        }
+
+        return user;
+    }
+
+    private bool LacksConfiguredPassword(User user) =>
+        user.Name == User.DefaultName && options.RedisPassword is { } password && !user.HasPassword(password);
 
     private User CreateUser(Transaction txn, string name) =>
         name == User.DefaultName ? CreateDefaultUser() : new User(name, txn.CreateCollectionId());

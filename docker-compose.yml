@@ -16,6 +16,7 @@ x-node-environment: &node-environment
   WRITE_TIMEOUT_MS: ${WRITE_TIMEOUT_MS:-5000}
   FOLLOWER_READS: ${FOLLOWER_READS:-stale}
   ALLOW_FLUSH: ${ALLOW_FLUSH:-true}
+  PROTECTED_MODE: ${PROTECTED_MODE:-}
   ALLOWED_HOSTS: ${ALLOWED_HOSTS:-}
   CLIENT_MEMORY_MB: ${CLIENT_MEMORY_MB:-}
   TRACE_KEYS: ${TRACE_KEYS:-true}
@@ -30,6 +31,7 @@ x-node-environment: &node-environment
   AWS_SECRET_ACCESS_KEY: ${AWS_SECRET_ACCESS_KEY:-}
   AWS_SESSION_TOKEN: ${AWS_SESSION_TOKEN:-}
   OTEL_EXPORTER_OTLP_ENDPOINT: http://dashboard:18889
+  PUBLISHED_ADDRESS: ${BIND_ADDRESS:-127.0.0.1}
 x-node: &node
   image: ${KVSTORE_NODE_IMAGE:-kvstore-node}
   build:

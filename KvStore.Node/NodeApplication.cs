@@ -53,7 +53,11 @@ internal static class NodeApplication
         app.Logger.StoreOpened(
             options.NodeId, app.Services.GetRequiredService<NodeStatus>().Current.StoreId, options.DataDirectory);
         app.Logger.ClientLimit(app.Services.GetRequiredService<Admission>().MaxClients, ClientLimits.MaxOpenFiles);
-        if (options.PeerToken is null)
+        if (options is { IsProtected: true, RedisPassword: null })
+        {
+            app.Logger.ProtectedModeIsOn();
+        }
+        else if (options is { IsProtected: false, AuthenticatesPeers: false })
         {
             app.Logger.NoClusterSecret();
         }

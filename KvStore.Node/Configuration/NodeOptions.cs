@@ -85,6 +85,13 @@ internal sealed record NodeOptions : ReplicaOptions
     /// </summary>
     public string? PeerToken => ServerSettings.CreatePeerToken(ClusterSecret, RedisPassword);
 
+    /// <summary>Whether a peer needs the token, or a certificate that not just anyone can get.</summary>
+    public bool AuthenticatesPeers =>
+        PeerToken is not null || (PeerUrl.Scheme == Uri.UriSchemeHttps && Certificates is { HasOwnCa: true });
+
+    /// <summary><c>PROTECTED_MODE</c>: whether what needs no credentials is refused to other machines.</summary>
+    public bool IsProtected { get; init; } = true;
+
     /// <summary><c>ALLOW_FLUSH</c>: whether Redis clients are allowed to delete all keys at once.</summary>
     public bool AllowFlush { get; init; }
 
@@ -173,6 +180,7 @@ internal sealed record NodeOptions : ReplicaOptions
             IdleTimeoutSeconds = settings.GetInteger(
                 "REDIS_IDLE_TIMEOUT_SECONDS", 0, int.MaxValue, 0, "when an idle client is closed, or 0 for never"),
             RedisPassword = settings.GetString("REDIS_PASSWORD"),
+            IsProtected = ProtectedMode.Read(settings),
             AllowFlush = settings.GetString("ALLOW_FLUSH") != "false",
             HasLinearizableFollowerReads = settings.GetString("FOLLOWER_READS") == "linearizable",
             TracesKeys = settings.GetString("TRACE_KEYS") != "false",

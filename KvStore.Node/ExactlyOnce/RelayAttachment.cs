@@ -72,7 +72,7 @@ internal sealed class RelayAttachment(
             Fences = server.Fences,
         };
         var isTrusted = server.Options.PeerToken is not null; // Then the tunnel has presented it.
-        connection.RelayThrough(session, handshake.ClientId, isTrusted ? handshake.ClientAddress : null);
+        connection.RelayThrough(session, handshake.ClientId, handshake.ClientAddress, isTrusted);
         if (handshake.AnsweredPosition > 0)
         {
             // WAIT needs the index of the client's last write, which is unknown here, but no later than the log's end.

@@ -15,8 +15,14 @@ internal static partial class Log
     [LoggerMessage(
         101,
         LogLevel.Warning,
-        "CLUSTER_SECRET is not set: anyone who can reach this node can replicate to it and administer it")]
+        "Protected mode is off and CLUSTER_SECRET is not set: anyone who can reach this node can replicate to it")]
     public static partial void NoClusterSecret(this ILogger logger);
+
+    [LoggerMessage(
+        108,
+        LogLevel.Information,
+        "REDIS_PASSWORD is not set, so only this machine or container is served without a password (protected mode)")]
+    public static partial void ProtectedModeIsOn(this ILogger logger);
 
     [LoggerMessage(
         107,

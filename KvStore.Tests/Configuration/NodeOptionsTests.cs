@@ -106,6 +106,12 @@ public sealed class NodeOptionsTests
         Assert.Single(ReadErrors(("NODE_ID", "leader"), ("NODES", ThreeNodes), ("CLUSTER_SECRET", secret))),
         StringComparison.Ordinal);
 
+    [Theory]
+    [InlineData("PROTECTED_MODE", "no")]
+    [InlineData("PUBLISHED_ADDRESS", "localhost")]
+    public void An_unclear_setting_for_protected_mode_is_rejected(string name, string value) =>
+        Assert.StartsWith(name, Assert.Single(ReadErrors((name, value))), StringComparison.Ordinal);
+
     [Fact]
     public void A_single_node_has_a_write_quorum_of_zero()
     {

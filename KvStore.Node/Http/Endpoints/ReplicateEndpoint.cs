@@ -19,6 +19,15 @@ internal static class ReplicateEndpoint
     private static async Task<IResult> AcceptPeerAsync(
         HttpContext context, PeerConnectionManager peers, PeerAcceptor acceptor, NodeOptions options)
     {
+        if (options is { IsProtected: true, AuthenticatesPeers: false } && !ProtectedMode.IsLocal(context))
+        {
+            return new ApiProblem(
+                StatusCodes.Status403Forbidden,
+                $"{options.NodeId} has no cluster secret, so in protected mode it replicates only within its own "
+                + $"machine: set the same CLUSTER_SECRET on every node, or {ProtectedMode.Setting}=false if everyone "
+                + "who can reach them is trusted.");
+        }
+
         var isAuthenticated = options.PeerToken is not { } token || ClusterSecret.HasBearerToken(context, token);
         context.Response.Headers.Upgrade = PeerConnectionManager.Protocol;
         context.Response.Headers.WWWAuthenticate = isAuthenticated ? default : "Bearer";

@@ -31,8 +31,9 @@ internal sealed class Caller(HttpContext context, UserStore users, bool isRouted
     /// Whether the request is redirected by its keys, which is all that a shard that is no member does for a client.
     /// </param>
     /// <exception cref="ApiException">
-    /// 401: credentials are required, and are missing or wrong. 421: none are required, and a foreign web page may have
-    /// sent the request. 503: the node is catching up or has no room for another client, or its shard is no member.
+    /// 401: credentials are required, and are missing or wrong. 403: none are required, and the client is on another
+    /// machine. 421: none are required, and a foreign web page may have sent the request. 503: the node is catching up
+    /// or has no room for another client, or its shard is no member.
     /// </exception>
     public static Caller Authenticate(HttpContext context, bool isRouted = false)
     {
@@ -267,6 +268,12 @@ internal sealed class Caller(HttpContext context, UserStore users, bool isRouted
         if (!_user.HasNoPassword || _user == users.Operator)
         {
             return;
+        }
+
+        if (!ProtectedMode.IsLocal(context) && users.IsProtected && !PresentsSecret(context, users))
+        {
+            ReportGuess();
+            throw new ApiException(new ApiProblem(StatusCodes.Status403Forbidden, ProtectedMode.ClientRefusal));
         }
 
         if (!HostCheck.IsPassed(context, context.RequestServices.GetRequiredService<NodeOptions>().AllowedHosts))

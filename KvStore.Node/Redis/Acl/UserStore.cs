@@ -59,6 +59,12 @@ internal sealed class UserStore(
     /// </summary>
     public bool AdmitsClients => !_catchUp.IsCatchingUp || (_catchUp.HasBeenCurrent && Current.AdmitsEveryone);
 
+    /// <summary>
+    /// Whether a client on another machine must present a password that is checked. That ends when the operator secures
+    /// the default user: a user that is left without a password is then meant to be public.
+    /// </summary>
+    public bool IsProtected => options.IsProtected && Current.Find(User.DefaultName) is { IsPasswordless: true };
+
     /// <summary>The message for a client that is refused because <see cref="AdmitsClients"/> is false.</summary>
     public string CatchingUpMessage =>
         $"{options.NodeId} has not caught up with a leader, so its users may be out of date. Try again in a moment, "

@@ -3,6 +3,7 @@ using KvStore.Node.Replication;
 using KvStore.Node.Sharding;
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Node.Redis;
 
@@ -17,6 +18,8 @@ namespace KvStore.Node.Redis;
 /// </remarks>
 internal sealed class AclSession(RedisConnection connection)
 {
+    private const string DeniedError = $"DENIED {ProtectedMode.ClientRefusal}";
+
     private readonly UserStore _users = connection.Server.Users;
     private UserSnapshot _snapshot = connection.Server.Users.Current;
     private readonly CatchUpTracker _catchUp = connection.Server.Node.CatchUp;
@@ -48,17 +51,21 @@ internal sealed class AclSession(RedisConnection connection)
     /// <summary>Whether the client has asked for messages or invalidations before its shard had the users.</summary>
     public bool HasUncheckedSubscription { get; set; }
 
+    /// <summary>Whether protected mode keeps the client from being a user without a password.</summary>
+    public bool IsDenied => connection.IsRemote && _users.IsProtected;
+
     private string CatchingUpError => $"LOADING {_users.CatchingUpMessage}";
 
     /// <summary>
-    /// Enters the state of a new connection: the default user if that needs no password and the node admits clients,
-    /// otherwise unauthenticated.
+    /// Enters the state of a new connection: the default user if that needs no password and the node admits this
+    /// client, otherwise unauthenticated.
     /// </summary>
     public void Reset()
     {
         _wasRefused = !_users.AdmitsClients;
         var defaultUser = _wasRefused ? null : _users.Current.Find(User.DefaultName);
-        User = defaultUser is { IsPasswordless: true } ? defaultUser : null;
+        var isProtected = connection.IsRemote && connection.Server.Options.IsProtected;
+        User = defaultUser is { IsPasswordless: true } && !isProtected ? defaultUser : null;
         _provisionalPassword = [];
         Credentials = null;
     }
@@ -86,6 +93,16 @@ internal sealed class AclSession(RedisConnection connection)
 
             _users.Log.Add("auth", AclContext.TopLevel, commandName, userName, ClientInfo.Format(connection));
             return "WRONGPASS invalid username-password pair or user is disabled.";
+        }
+
+        if (user != _users.Operator && user.HasNoPassword && IsDenied)
+        {
+            if (_users.MayBeGuess(user, password))
+            {
+                connection.Ticket.OnLoginFailed();
+            }
+
+            return DeniedError;
         }
 
         // A client that is not admitted yet has found no room, which the operator would have.
@@ -178,9 +195,11 @@ internal sealed class AclSession(RedisConnection connection)
     }
 
     /// <summary>Returns the error for a client without a user.</summary>
-    /// <param name="noAuthError">The error unless the cause is that the node is catching up.</param>
+    /// <param name="noAuthError">The error unless the cause is protected mode, or that the node catches up.</param>
     public string DescribeMissingLogin(string noAuthError) =>
-        !_wasRefused && _users.AdmitsClients ? noAuthError : CatchingUpError;
+        _wasRefused || !_users.AdmitsClients ? CatchingUpError
+        : IsDenied ? DeniedError
+        : noAuthError;
 
     /// <summary>Picks up changes to the user, and closes the connection if the client has lost its user.</summary>
     public void Refresh()

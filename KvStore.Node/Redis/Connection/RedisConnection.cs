@@ -35,6 +35,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         Server = server;
         Id = id;
         Ticket = transport.GetTicket();
+        IsRemote = !ProtectedMode.IsLocal(transport.RemoteEndPoint);
         ConnectedAt = server.Time.GetTimestamp();
         KnowsNodeIsLeader = server.Status.IsLeader;
         Account = transport.GetAccount();
@@ -91,6 +92,9 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     public long ConnectedAt { get; }
 
     public EndPoint? RemoteEndPoint => _relayedAddress ?? _transport.RemoteEndPoint;
+
+    /// <summary>Whether the client, or its proxy, is on another machine than this node.</summary>
+    public bool IsRemote { get; private set; }
 
     public string RemoteAddress => FormatAddress(RemoteEndPoint);
 
@@ -557,19 +561,30 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     }
 
     /// <summary>Turns the connection into that of a proxy's client.</summary>
-    /// <param name="clientAddress">The address of that client, or null if the proxy is not trusted to tell it.</param>
-    public void RelayThrough(RelayedSession relay, long clientId, IPEndPoint? clientAddress)
+    /// <param name="isTrusted">Whether the proxy has authenticated, so that the address is shown and throttled.</param>
+    public void RelayThrough(RelayedSession relay, long clientId, IPEndPoint clientAddress, bool isTrusted)
     {
         Invariant.Check(
             Relay is null && !Replies.HasPending, $"Client {Id} was in use before it was relayed.");
         Id = clientId;
         Invalidations.ClientId = clientId;
         Invalidations.AttemptNumber = relay.Receipts.Attempt.Number;
-        _relayedAddress = clientAddress;
+        _relayedAddress = isTrusted ? clientAddress : null;
         Ticket.SetClientAddress(RemoteEndPoint as IPEndPoint);
         Relay = relay;
         UnsharedScripts = IsReader ? new UnsharedScripts(this) : null;
         Replies.RelayThrough(relay);
+
+        // Until now, the connection has passed for a client at the proxy's address.
+        IsRemote |= !ProtectedMode.IsLocal(clientAddress);
+        if (IsRemote && HasSession)
+        {
+            Session.Reset();
+            if (Session.User is null && Ticket.IsAdmitted)
+            {
+                Ticket.Revoke();
+            }
+        }
     }
 
     /// <summary>

@@ -32,10 +32,16 @@ internal sealed class RedisClient : IDisposable
     private Stream Connection => (Stream?)_tlsStream ?? (field ??= _client.GetStream());
 
     /// <summary>Connects to a server, by default on the loopback address and without TLS.</summary>
+    /// <param name="source">The address from which to connect; null to let the system choose.</param>
     public static async Task<RedisClient> ConnectAsync(
-        int port, SslClientAuthenticationOptions? tls = null, IPAddress? address = null)
+        int port, SslClientAuthenticationOptions? tls = null, IPAddress? address = null, IPAddress? source = null)
     {
         var client = new RedisClient();
+        if (source is not null)
+        {
+            client._client.Client.Bind(new IPEndPoint(source, 0));
+        }
+
         await client._client.ConnectAsync(address ?? IPAddress.Loopback, port);
         if (tls is not null)
         {

@@ -33,6 +33,8 @@ public abstract class InProcessHost : NodeEndpoint
         ["WRITE_TIMEOUT_MS"] = $"{WriteTimeoutMs}",
         ["CLUSTER_SECRET"] = "",
         ["CLUSTER_SECRET_FILE"] = "",
+        ["PROTECTED_MODE"] = "",
+        ["PUBLISHED_ADDRESS"] = "",
         ["ALLOWED_HOSTS"] = "",
         ["TLS_CERT_FILE"] = "",
         ["TLS_KEY_FILE"] = "",

@@ -37,6 +37,10 @@ internal sealed class NamespaceNetwork : Network
     /// <inheritdoc />
     public override IEnumerable<string> GetCommandPrefix(int host) => ["ip", "netns", "exec", $"{_name}{host}"];
 
+    /// <summary>Turns protected mode off, because the tests' clients are on another host than the nodes.</summary>
+    public override IEnumerable<KeyValuePair<string, string>> GetVariables(NodeEndpoint node) =>
+        [new("PROTECTED_MODE", "false")];
+
     /// <summary>Creates the network, after removing any that killed test runs left behind.</summary>
     public override Task StartAsync(IReadOnlyList<NodeEndpoint> nodes)
     {

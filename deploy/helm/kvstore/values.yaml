@@ -32,7 +32,7 @@ auth:
   # generates a Secret, and keeps it across upgrades and after `helm uninstall`. Tools that use `helm template`, such as
   # Argo CD, need this value.
   existingSecret: ""
-  # Whether clients need the default user's password.
+  # Whether clients need the default user's password. Without it, every pod that can connect may read and write.
   requirePassword: true
   # The password for the generated Secret. The default is random. Nodes read it when they start, so follow a change with
   # `kubectl rollout restart statefulset`.

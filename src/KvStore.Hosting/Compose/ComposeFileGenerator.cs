@@ -10,6 +10,9 @@ namespace KvStore.Hosting;
 /// </summary>
 internal sealed class ComposeFileGenerator(PipelineStepContext context, ComposeValues values)
 {
+    private const string Loopback = "127.0.0.1";
+    private const string BindAddress = $"${{BIND_ADDRESS:-{Loopback}}}";
+
     private readonly Dictionary<(int Port, string Protocol), string> _hostPortOwners = [];
 
     /// <summary>Returns an endpoint's host port as a Compose variable, such as <c>${LEADER_PORT:-8000}</c>.</summary>
@@ -37,9 +40,31 @@ internal sealed class ComposeFileGenerator(PipelineStepContext context, ComposeV
             }
         }
 
-        return errors.Length == 0
-            ? services
-            : throw new DistributedApplicationException($"KvStore cannot write a Compose file:{errors}");
+        if (errors.Length > 0)
+        {
+            throw new DistributedApplicationException($"KvStore cannot write a Compose file:{errors}");
+        }
+
+        foreach (var cluster in context.Model.Resources.OfType<KvStoreResource>())
+        {
+            AddPublishedAddress(cluster, services);
+        }
+
+        return services;
+    }
+
+    // To a node, the other containers and the host look like other machines. It serves them without a password as long
+    // as no port of its cluster is published beyond the host.
+    private static void AddPublishedAddress(KvStoreResource cluster, Dictionary<string, ComposeService> services)
+    {
+        var isPublished = cluster.Shards
+            .SelectMany(shard => shard.Nodes.Append<IResource>(shard.Primary))
+            .Any(server => services.GetValueOrDefault(server.Name)?.Ports is [_, ..]);
+        foreach (var node in cluster.Nodes)
+        {
+            services.GetValueOrDefault(node.Name)?.Environment["PUBLISHED_ADDRESS"] =
+                isPublished ? BindAddress : Loopback;
+        }
     }
 
     private static bool IsService(IResource resource) =>
@@ -183,7 +208,7 @@ internal sealed class ComposeFileGenerator(PipelineStepContext context, ComposeV
             }
 
             var targetPort = ComposeValues.GetTargetPort(resource, endpoint);
-            yield return $"${{BIND_ADDRESS:-127.0.0.1}}:{GetHostPort(resource, endpoint)}:{targetPort}{protocol}";
+            yield return $"{BindAddress}:{GetHostPort(resource, endpoint)}:{targetPort}{protocol}";
         }
     }
 

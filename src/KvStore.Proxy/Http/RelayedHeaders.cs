@@ -20,6 +20,7 @@ internal static class RelayedHeaders
         ApiHeaders.Authenticated,
         ApiHeaders.GuessFailed,
         ApiHeaders.Proxy,
+        ApiHeaders.RemoteClient,
         HeaderNames.Connection,
         HeaderNames.KeepAlive,
         HeaderNames.ProxyAuthorization,
@@ -52,6 +53,10 @@ internal static class RelayedHeaders
         message.Headers.TryAddWithoutValidation(ForwardedFor, context.Connection.RemoteIpAddress?.ToString());
         var hosts = context.RequestServices.GetRequiredService<ProxyOptions>().AllowedHosts;
         message.Headers.TryAddWithoutValidation(HostCheckHeader.Name, HostCheck.CreateHeader(context, hosts));
+        if (!ProtectedMode.IsLocal(context))
+        {
+            message.Headers.TryAddWithoutValidation(ApiHeaders.RemoteClient, "true");
+        }
 
         // HttpClient would expect the client's Host in the node's certificate.
         if (message.RequestUri!.Scheme == Uri.UriSchemeHttps)

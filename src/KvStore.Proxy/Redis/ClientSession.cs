@@ -56,7 +56,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         account.Disconnect = Abort;
 
         // A flood of silent connections must not reach the leader, where it would displace those that are logging in.
-        if (endpoint.RequiresLogin)
+        if (endpoint.RequiresLogin(client))
         {
             var first = await _input.Reader.ReadAsync(endpoint.Stopping);
             var hasLeft = first.Buffer.IsEmpty && first.IsCompleted;

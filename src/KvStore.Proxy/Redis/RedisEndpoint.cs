@@ -27,14 +27,13 @@ internal sealed class RedisEndpoint(
     private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan ProbeInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>Whether the leader has asked the latest session to log in.</summary>
-    public volatile bool RequiresLogin;
-
     // Each open session, with the task that serves it.
     private readonly ConcurrentDictionary<ClientSession, Task> _sessions = [];
     private readonly Lock _gate = new();
     private (Upstream? Node, string Cause) _lastFailure;
     private volatile Upstream? _unreachable; // Since a session failed to reach it, no probe has succeeded.
+    private volatile bool _requiresLocalLogin;
+    private volatile bool _requiresRemoteLogin; // In protected mode, only this one is set.
     private Task _runTask = Task.CompletedTask;
 
     // The random upper half separates these IDs from those of other proxies and of the nodes' direct clients.
@@ -112,6 +111,23 @@ internal sealed class RedisEndpoint(
     {
         AttachQueue.Dispose();
         ReaderAttachQueue.Dispose();
+    }
+
+    /// <summary>Returns whether the leader has asked the latest session of such a client to log in.</summary>
+    public bool RequiresLogin(ConnectionContext client) =>
+        ProtectedMode.IsLocal(client.RemoteEndPoint) ? _requiresLocalLogin : _requiresRemoteLogin;
+
+    /// <summary>Notes whether the leader has asked a client's session to log in.</summary>
+    public void OnAttached(ConnectionContext client, bool requiresLogin)
+    {
+        if (ProtectedMode.IsLocal(client.RemoteEndPoint))
+        {
+            _requiresLocalLogin = requiresLogin;
+        }
+        else
+        {
+            _requiresRemoteLogin = requiresLogin;
+        }
     }
 
     /// <summary>Reports that a node's Redis listener could not be reached. A repeated cause is logged once.</summary>

@@ -254,7 +254,7 @@ internal sealed class SessionAttacher(
                 Refuse($"ERR max number of clients reached. {_ticket.RefusalMessage}");
                 return false;
             case RelayFrame.Attached or RelayFrame.AttachedUnauthenticated:
-                endpoint.RequiresLogin = (RelayFrame)response.FirstSpan[0] == RelayFrame.AttachedUnauthenticated;
+                endpoint.OnAttached(client, (RelayFrame)response.FirstSpan[0] == RelayFrame.AttachedUnauthenticated);
                 connection.Stream.Input.AdvanceTo(response.GetPosition(RelayProtocol.HeaderBytes));
                 return true;
             case RelayFrame.Detached:

@@ -21,6 +21,9 @@ public static class ApiHeaders
     /// </summary>
     public const string Proxy = "KvStore-Proxy";
 
+    /// <summary>The request header by which a proxy says that its client is on another machine.</summary>
+    public const string RemoteClient = "KvStore-Remote-Client";
+
     /// <summary>The request header in which a proxy sends the formatted <c>RelayAttempt</c> of a write.</summary>
     public const string Attempt = "KvStore-Attempt";
 

@@ -93,11 +93,14 @@ public sealed class AdmissionTicket : IDisposable, IThreadPoolWorkItem
     /// <summary>Exempts the connection from all limits, because it is a peer's.</summary>
     public void AdmitPeer() => _admission.SetState(this, AdmissionState.Member);
 
+    /// <summary>Counts the connection as unauthenticated again.</summary>
+    public void Revoke() => _admission.SetState(this, AdmissionState.Unauthenticated);
+
     /// <summary>Treats the connection as if the limit on clients were reached, as it is at its proxy.</summary>
     public void RestrictToOperator()
     {
         IsForOperatorOnly = true;
-        _admission.SetState(this, AdmissionState.Unauthenticated);
+        Revoke();
     }
 
     /// <summary>Gives an unauthenticated connection the whole time to authenticate again.</summary>

@@ -18,6 +18,7 @@ internal sealed class KvStoreFailover(Hosts hosts, bool usesTls, string buildDir
         [
             ("NODES", string.Join(',', _nodes.Select((node, host) => $"node{host}={GetUrl(node)}"))),
             ("CLUSTER_SECRET", $"{Guid.NewGuid()}"),
+            ("PROTECTED_MODE", "false"), // The hosts can be network namespaces.
         ];
         if (Tls is not null)
         {

@@ -142,7 +142,10 @@ internal static class ConnectionCommands
 
         var hasUserName = request.Count == 3;
         var users = connection.Server.Users;
-        if (!hasUserName && users.AdmitsClients && users.Current.Find(User.DefaultName)!.HasNoPassword)
+        if (!hasUserName
+            && users.AdmitsClients
+            && users.Current.Find(User.DefaultName)!.HasNoPassword
+            && !connection.Session.IsDenied)
         {
             return Reply.Error(
                 "ERR AUTH <password> called without any password configured for the default user. "

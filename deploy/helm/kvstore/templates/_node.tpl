@@ -16,6 +16,8 @@ env:
   {{- if .Values.auth.requirePassword }}
   - name: REDIS_PASSWORD
     valueFrom: {secretKeyRef: {name: {{ include "kvstore.secretName" . }}, key: redis-password}}
+  {{- else }}
+  - {name: PROTECTED_MODE, value: "false"}
   {{- end }}
   - {name: PUBLIC_URL, value: "{{ $scheme }}://$(NODE_ID).{{ .Release.Namespace }}.svc:8080"}
   - {name: ASPNETCORE_URLS, value: "{{ $scheme }}://*:8080"}

@@ -123,6 +123,7 @@ internal static class NodeApplication
         services.AddHostedService(provider => provider.GetRequiredService<RedisListener>());
         services.AddSingleton<FileScrubber>();
         services.AddHostedService(provider => provider.GetRequiredService<FileScrubber>());
+        services.AddSingleton<StopAnnouncement>();
         services.AddSingleton<StateStreamer>();
         services.AddSingleton<WriteEndpoints>();
         services.AddSingleton<WatchEndpoint>();

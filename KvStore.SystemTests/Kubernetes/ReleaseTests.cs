@@ -85,6 +85,37 @@ public sealed class ReleaseTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task An_upgrade_with_a_node_down_keeps_the_majority_and_continues_when_it_is_back()
+    {
+        const string GetContainers =
+            "get pod kvstore-1 kvstore-2 --output jsonpath={.items[*].status.containerStatuses[*].state.running}";
+        await Release.InstallAsync($"{Values},replicas=3");
+        var containers = await Release.KubectlAsync(GetContainers);
+
+        // Without a volume, kvstore-0 cannot start again. A rollout begins with the last pod.
+        await Release.KubectlAsync("create quota volumes --hard persistentvolumeclaims=0");
+        await Release.KubectlAsync("delete pvc data-kvstore-0 --wait=false");
+        await Release.KubectlAsync("delete pod kvstore-0");
+        await Release.HelmAsync("upgrade", RenderedChart.Folder, "--reuse-values", "--set", "allowFlush=true");
+        await Eventually.WaitForAsync(
+            () => Release.KubectlAsync("logs kvstore-2"),
+            log => log.Contains("cannot spare kvstore-2", StringComparison.Ordinal),
+            log => log,
+            "kvstore-2 to wait");
+
+        await WriteAsync(Release, "Soroca");
+        Assert.Equal(containers, await Release.KubectlAsync(GetContainers));
+
+        await Release.KubectlAsync("delete quota volumes");
+        await Release.WaitUntilReadyAsync();
+        Assert.Equal("true", await Release.KubectlAsync("exec kvstore-1 -- printenv ALLOW_FLUSH"));
+        await AssertValueAsync(Release, "Soroca");
+
+        // Pods that are all told to stop do not wait for each other.
+        await Release.KubectlAsync("delete pod kvstore-0 kvstore-1 kvstore-2 --timeout 2m");
+    }
+
+    [Fact]
     public async Task A_backup_is_restored_only_into_a_new_cluster()
     {
         await CreateBackupClaimAsync();

@@ -12,6 +12,7 @@ public sealed class UsageTests
     [InlineData("member add")]
     [InlineData("member remove")]
     [InlineData("member sync")]
+    [InlineData("member wait-to-stop")]
     [InlineData("eviction")]
     [InlineData("eviction show")]
     [InlineData("eviction set")]

@@ -216,6 +216,10 @@ public sealed class NodeClient(HttpMessageInvoker http)
     public Task<LocationsInfo> GetLocationsAsync(Uri node, CancellationToken cancellationToken) =>
         SendAsync<LocationsInfo>(Get(node, "/config/locations"), StatusTimeout, cancellationToken);
 
+    /// <summary>Has a node report, for the next 30 s, that it waits to be stopped.</summary>
+    public Task<AdminInfo> AnnounceStopAsync(Uri node, CancellationToken cancellationToken) =>
+        SendAsync<AdminInfo>(Post(node, "/admin/waiting-to-stop"), StatusTimeout, cancellationToken);
+
     /// <summary>Gets the members as one node knows them.</summary>
     public Task<MembersInfo> GetMembersAsync(Uri node, CancellationToken cancellationToken) =>
         SendAsync<MembersInfo>(Get(node, "/admin/members"), StatusTimeout, cancellationToken);

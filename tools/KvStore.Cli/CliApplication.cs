@@ -77,6 +77,7 @@ internal static class CliApplication
                 MemberRoleCommand.CreateDemote(context),
                 new MemberRemoveCommand(context),
                 new MemberSyncCommand(context),
+                new MemberWaitToStopCommand(context),
             },
         };
 

@@ -38,6 +38,9 @@ internal static class AdminEndpoints
         admin.MapPost("/cut/{seconds}", Isolate)
             .WithSummary("Isolate this node from its peers for some seconds")
             .Produces<AdminInfo>();
+        admin.MapPost("/waiting-to-stop", AnnounceStop)
+            .WithSummary("Report for 30 s that this node waits to be stopped")
+            .Produces<AdminInfo>();
         admin.MapGet("/snapshot", SendSnapshotAsync)
             .WithSummary("Download a snapshot of the store")
             .Produces(StatusCodes.Status200OK, contentType: SnapshotMediaType);
@@ -103,6 +106,12 @@ internal static class AdminEndpoints
         peers.Isolate(TimeSpan.FromSeconds(durationSeconds));
         logger.NodeIsolated(options.NodeId, durationSeconds);
         return JsonResponse.Create(new AdminInfo("cut off", options.NodeId));
+    }
+
+    private static IResult AnnounceStop(StopAnnouncement announcement, NodeOptions options)
+    {
+        announcement.Renew();
+        return JsonResponse.Create(new AdminInfo("waiting to stop", options.NodeId));
     }
 
     private static async Task SendSnapshotAsync(HttpContext context, ReplicationLoop loop, BackgroundPacer pacer)

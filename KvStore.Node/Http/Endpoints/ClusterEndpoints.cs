@@ -4,6 +4,7 @@ using KvStore.Node.Configuration;
 using KvStore.Node.Peers;
 using KvStore.Node.Redis;
 using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 using KvStore.Transport;
@@ -150,6 +151,7 @@ internal static class ClusterEndpoints
         DirectorySize directorySize,
         Volume volume,
         BackupService backups,
+        StopAnnouncement stop,
         ServerStatistics statistics)
     {
         // Measuring a follower's lag may read the log from disk, so the replication loop only prepares the readers.
@@ -189,6 +191,7 @@ internal static class ClusterEndpoints
                 : null,
             FormerClusterIds = status.FormerClusterIds,
             LastFailover = lastFailover,
+            IsWaitingToStop = stop.IsActive ? true : null,
             SimulatedLag = status.SimulatedLag,
             WriteQuorumIsDefault = status.Settings?.IsWriteQuorumDefault,
             ClientReads = statistics.GetClientReadsSinceStart(),

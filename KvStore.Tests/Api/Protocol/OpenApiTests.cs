@@ -94,6 +94,7 @@ public sealed class OpenApiTests(TestCluster cluster, OpenApiTests.Fixture fixtu
                 "/admin/scrub", // GET
                 "/admin/scrub", // POST
                 "/admin/snapshot",
+                "/admin/waiting-to-stop",
                 "/config/lag",
             ],
             securedPaths.Order(StringComparer.Ordinal));

@@ -54,6 +54,9 @@ public sealed record ReplicationInfo(
     /// <summary>The last failover to this node since it has started; null if there has been none.</summary>
     public FailoverInfo? LastFailover { get; init; }
 
+    /// <summary>True while <c>kvstore member wait-to-stop</c> runs for this node; otherwise null.</summary>
+    public bool? IsWaitingToStop { get; init; }
+
     /// <summary>The range of the simulated lag; null if it is off.</summary>
     public LagInfo? SimulatedLag { get; init; }
 

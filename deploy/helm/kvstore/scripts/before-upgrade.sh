@@ -8,6 +8,14 @@ if (((installed_shards == 1) != (SHARD_COUNT == 1))); then
   exit 1
 fi
 
+# The pods of an earlier chart stop whenever they are told to, so their rollout must not begin with a node down.
+if [[ -z ${INSTALLED_PODS_WAIT_TO_STOP:-} ]]; then
+  kvstore member wait-to-stop --max-time 30 || (($? != 3)) || {
+    echo "Restarting the pods now would stop all writes. Bring the missing node back, and upgrade again."
+    exit 1
+  }
+fi
+
 # If this takes too long, the upgrade fails with all pods in place. The move goes on, and the next upgrade continues.
 if [[ -n ${SHARD_URLS:-} ]] && ((installed_shards > SHARD_COUNT)); then
   mapfile -t surplus < <(seq --format 'shard%.0f' $((SHARD_COUNT + 1)) "$installed_shards")

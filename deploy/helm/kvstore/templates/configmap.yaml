@@ -32,6 +32,7 @@ metadata:
   labels: {{- include "kvstore.labels" (list . "node") | nindent 4 }}
 data:
   replicas: {{ int .Values.replicas | quote }}
+  pods-wait-to-stop: "true"
   read-replica-urls: {{ regexReplaceAll "[^,=]+=" (include "kvstore.readReplicas" .) "" | quote }}
   {{- if .Shard }}
   shards: {{ int .Values.shards | quote }}

@@ -29,6 +29,10 @@ spec:
       {{- include "kvstore.placement" . | nindent 6 }}
       {{- include "kvstore.spread" (list . $component) | nindent 6 }}
       serviceAccountName: {{ .Values.serviceAccount.name | default (include "kvstore.baseName" .) }}
+      {{- if not .IsReadReplica }}
+      # How long the preStop hook may wait for a node that is down: a week.
+      terminationGracePeriodSeconds: 604800
+      {{- end }}
       {{- if and .Values.restore.enabled (not .IsReadReplica) }}
       initContainers:
         - name: restore
@@ -52,19 +56,28 @@ spec:
             periodSeconds: 1
             timeoutSeconds: 5
             failureThreshold: 600
+            terminationGracePeriodSeconds: 30
           # Only an unresponsive process is restarted. A restart rarely fixes a problem that /health reports.
           livenessProbe:
             httpGet: {path: /alive, port: http, scheme: {{ upper $scheme }}}
             timeoutSeconds: 5
+            terminationGracePeriodSeconds: 30
           # Succeeds once the node has rejoined and caught up, which is when a rollout or a drain may stop the next one.
           readinessProbe:
             httpGet: {path: /health, port: http, scheme: {{ upper $scheme }}}
             periodSeconds: 2
             timeoutSeconds: 3
-          # The read Service stops sending connections to a pod only some time after the pod is told to terminate.
+          # A rollout of parallel pods ignores both the disruption budget and the pods that are already down.
+          # A voter therefore keeps running until the others can do without it. The read Service stops sending
+          # connections to a pod only some time after the pod is told to terminate.
           lifecycle:
             preStop:
-              exec: {command: [sleep, "2"]}
+              exec:
+                {{- if .IsReadReplica }}
+                command: [sleep, "2"]
+                {{- else }}
+                command: [sh, -c, 'sleep 2 & kvstore member wait-to-stop "$NODE_ID" >/proc/1/fd/1 2>&1; wait']
+                {{- end }}
       volumes:
         {{- include "kvstore.volumes" . | nindent 8 }}
         {{- with .Values.backup.existingClaim }}

@@ -109,6 +109,31 @@ public sealed class ChartTests
         }
     }
 
+    [Fact]
+    public async Task By_default_the_network_policy_covers_the_nodes_and_leaves_the_proxies_open()
+    {
+        var chart = await RenderedChart.CreateAsync("readReplicas: {count: 1}");
+
+        var policy = chart.GetAll<V1NetworkPolicy>().Single().Spec;
+        var components = Assert.Single(policy.PodSelector.MatchExpressions);
+        Assert.Equal(
+            chart.GetAll<V1StatefulSet>().Select(set => set.Spec.Template.Metadata.Labels[components.Key]),
+            components.Values);
+        Assert.All(policy.Ingress, rule => Assert.NotEmpty(rule.FromProperty));
+        Assert.Empty((await RenderedChart.CreateAsync("networkPolicy: {enabled: false}")).GetAll<V1NetworkPolicy>());
+    }
+
+    [Theory]
+    [InlineData(true, null)]
+    [InlineData(false, "false")]
+    public async Task Protected_mode_is_off_only_if_the_values_ask_for_no_password(bool hasPassword, string? expected)
+    {
+        var chart = await RenderedChart.CreateAsync($"auth: {{requirePassword: {hasPassword}}}");
+
+        var variables = chart.GetEnvironment(chart.Nodes.Spec.Template.Spec.Containers.Single(), "pod");
+        Assert.Equal(expected, variables.GetValueOrDefault("PROTECTED_MODE"));
+    }
+
     [Theory]
     [InlineData(1, null)]
     [InlineData(1, 0)]

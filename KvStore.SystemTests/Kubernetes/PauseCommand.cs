@@ -15,7 +15,7 @@ internal sealed class PauseCommand(HelmRelease release, string[] machines, Proce
     {
         var namespaceName = await KubernetesCluster.CreateNamespaceAsync();
         var release = new HelmRelease("kvstore", namespaceName);
-        await release.InstallAsync("replicas=3");
+        await release.InstallAsync("replicas=3,networkPolicy.enabled=false"); // The Sentinel client is not a pod.
         await release.HelmAsync("test");
 
         string[] arguments =

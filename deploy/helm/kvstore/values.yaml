@@ -44,7 +44,9 @@ allowedHosts: []
 
 # Admits connections only from the release's own pods and from the clients. It needs a network plugin that enforces it.
 networkPolicy:
-  enabled: false
+  # "nodes" covers the nodes, whose ports also serve replication and administration, and admits Prometheus too. true
+  # also covers the proxies and the cluster page. false creates no policy.
+  enabled: nodes
   # The peers of a NetworkPolicy: podSelector, namespaceSelector or ipBlock. Include Prometheus and ingress controllers.
   # The default is every pod in the release's namespace.
   clients:

@@ -90,6 +90,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
             var headers = response.Headers.NonValidated;
             info?.Version = headers.TryGetValues(NodeInfo.VersionHeaderName, out var version) ? $"{version}" : null;
             info?.IsUnplannedLeader = headers.Contains(NodeInfo.UnplannedHeaderName);
+            info?.LacksPassword = headers.Contains(NodeInfo.NoPasswordHeaderName);
             var readers = headers.TryGetValues(NodeInfo.ReadersHeaderName, out var listed) ? $"{listed}" : null;
             info?.ReadableFollowers =
                 readers is ['[', .. var ids, ']'] ? ids.Split(',', StringSplitOptions.RemoveEmptyEntries) : null;

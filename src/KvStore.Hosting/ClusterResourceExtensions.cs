@@ -236,6 +236,10 @@ internal static class ClusterResourceExtensions
             else
             {
                 variables["ASPNETCORE_URLS"] = ReferenceExpression.Create($"http://localhost:{port}");
+                if (program is KvStorePrimaryResource)
+                {
+                    variables["REDIS_PASSWORD"] = ""; // One in the AppHost's environment is not the cluster's.
+                }
             }
         }
     }

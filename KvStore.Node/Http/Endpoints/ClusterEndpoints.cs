@@ -76,6 +76,11 @@ internal static class ClusterEndpoints
             response.Headers[NodeInfo.UnplannedHeaderName] = "1";
         }
 
+        if (options.RedisPassword is null)
+        {
+            response.Headers[NodeInfo.NoPasswordHeaderName] = "1";
+        }
+
         return JsonResponse.Create(new NodeInfo(
             GetRoleName(status),
             status.NodeId,

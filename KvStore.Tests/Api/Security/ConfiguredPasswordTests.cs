@@ -80,6 +80,26 @@ public sealed class ConfiguredPasswordTests
         await AssertOnlyNewPasswordIsAcceptedAsync(cluster.Leader);
     }
 
+    [Fact]
+    public async Task A_proxy_with_a_password_serves_nothing_from_nodes_that_would_not_ask_for_it()
+    {
+        await using var cluster = await StartAsync(password: "");
+        await using var proxy = await TestProxy.StartAsync(
+        [
+            new("NODES", cluster.NodesSetting),
+            new("REDIS_PASSWORD", "new"),
+            new("LEADER_TIMEOUT_MS", "2000"),
+        ]);
+
+        (await proxy.Client.PutKeyAsync("city", "Soroca")).AssertProblem(HttpStatusCode.ServiceUnavailable);
+        Assert.NotEqual("+OK", await proxy.ExecuteAsync("SET city Soroca"));
+
+        await RestartAsync(cluster, "new");
+        await Eventually.IsTrueAsync(
+            "the proxy to relay",
+            async () => (await proxy.ExecuteAsync("GET city")).StartsWith("-NOAUTH", StringComparison.Ordinal));
+    }
+
     private static Task<TestCluster> StartAsync(string password) =>
         TestCluster.StartAsync(new() { Size = 1, Settings = { ["REDIS_PASSWORD"] = password } });
 

@@ -42,6 +42,9 @@ public sealed record NodeInfo(
     /// <summary>The response header that is present if <see cref="IsUnplannedLeader"/>.</summary>
     public const string UnplannedHeaderName = "KvStore-Unplanned-Leader";
 
+    /// <summary>The response header that is present if <see cref="LacksPassword"/>.</summary>
+    public const string NoPasswordHeaderName = "KvStore-No-Password";
+
     /// <summary>The response header that has <see cref="ReadableFollowers"/>: <c>[a,b]</c>, or <c>?</c>.</summary>
     public const string ReadersHeaderName = "KvStore-Readers";
 
@@ -58,6 +61,10 @@ public sealed record NodeInfo(
     /// <summary>The IDs of the followers that keep up; null unless the node leads, and knows them.</summary>
     [JsonIgnore]
     public IReadOnlyList<string>? ReadableFollowers { get; internal set; }
+
+    /// <summary>Whether the node says that it has no <c>REDIS_PASSWORD</c>.</summary>
+    [JsonIgnore]
+    public bool LacksPassword { get; internal set; }
 
     /// <summary>Whether the node leads although its predecessor has not handed over.</summary>
     [JsonIgnore]

@@ -38,6 +38,9 @@ internal sealed record ProxyOptions
     /// <summary>What the proxy presents to the nodes, from the secret or else <c>REDIS_PASSWORD</c>; or null.</summary>
     public string? PeerToken { get; init; }
 
+    /// <summary>Whether <c>REDIS_PASSWORD</c> is set, so that the proxy must use no node without one.</summary>
+    public bool HasPassword { get; init; }
+
     /// <summary>The names under which the proxy serves HTTP requests that need no password.</summary>
     public AllowedHosts AllowedHosts { get; init; } = AllowedHosts.Default;
 
@@ -75,6 +78,7 @@ internal sealed record ProxyOptions
                 "how long a request waits for a leader")),
             Connections = ConnectionOptions.Read(settings, HeapShare),
             PeerToken = ServerSettings.CreatePeerToken(secret, settings.GetString("REDIS_PASSWORD")),
+            HasPassword = settings.GetString("REDIS_PASSWORD") is not null,
             Certificates = Certificates.FromEnvironment(settings, TimeProvider.System),
         };
         if (options.ReaderPort > 0 && options.ReaderPort == options.RedisPort)

@@ -192,6 +192,12 @@ internal sealed class LeaderTracker(
                 throw new NodeException("Its release is too old for this proxy. See docs/how-to/upgrade.md.");
             }
 
+            if (options.HasPassword && info.LacksPassword)
+            {
+                throw new NodeException(
+                    "It has no REDIS_PASSWORD, but this proxy has one. Only nodes check passwords: set it there too.");
+            }
+
             var redis = info.RedisListener is { } listener ? new DnsEndPoint(resolved.IdnHost, listener.Port) : null;
             var usesTls = info.RedisListener is { UsesTls: true };
             var claim = new NodeClaim(info.Id, info.Term, resolved, redis, usesTls, writeTimeout);

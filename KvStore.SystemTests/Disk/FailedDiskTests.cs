@@ -30,7 +30,7 @@ public sealed class FailedDiskTests(ITestOutputHelper output)
         }
 
         await logging;
-        await cluster.Leader.RestoreDiskSpeedAsync();
+        cluster.Leader.KillTracers();
         Assert.Equal(1, await cluster.Leader.WaitForExitAsync());
         await cluster.WriteAsync(keyCount: 3);
         await cluster.StartAsync();

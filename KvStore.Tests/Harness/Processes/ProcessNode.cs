@@ -149,6 +149,9 @@ internal sealed class ProcessNode(
         _tracers.Clear();
     }
 
+    /// <summary>Lets a process end that has exited during a delayed fsync, which strace would hold on to.</summary>
+    public void KillTracers() => _tracers.ForEach(static tracer => tracer.Kill());
+
     /// <summary>Returns the most memory that the process has had resident; null if it has exited. Linux only.</summary>
     public long? ReadPeakResidentBytes()
     {

@@ -26,6 +26,7 @@ internal sealed class LogArchiver(BackupContext context, long leaderTerm) : IDis
     private readonly MemoryStream _entries = new();
 
     private readonly long _startedAtMs = context.NowMs;
+    private HashSet<ClockStep>? _archivedSteps; // Null until the cluster has a step.
     private long _archivedIndex = Unknown;
     private long _completeUntilMs; // Everything that was committed by this time is archived; 0 at first.
     private long _restartIndex;
@@ -120,6 +121,7 @@ internal sealed class LogArchiver(BackupContext context, long leaderTerm) : IDis
     /// <returns>Whether more entries are waiting.</returns>
     private async Task<bool> ArchiveAsync(CancellationToken cancellationToken)
     {
+        await ArchiveClockStepsAsync(cancellationToken);
         var nowMs = context.NowMs;
         var firstIndex = _archivedIndex + 1;
         var (reader, format) = await context.QueryAsync(
@@ -168,6 +170,23 @@ internal sealed class LogArchiver(BackupContext context, long leaderTerm) : IDis
         Volatile.Write(ref _completeUntilMs, hasMore ? last!.TimeMs : nowMs);
         context.ShareTimes(archivedUntilMs: _completeUntilMs);
         return hasMore;
+    }
+
+    private async Task ArchiveClockStepsAsync(CancellationToken cancellationToken)
+    {
+        if (context.Replica.Clock.Steps.Steps is not [.., var latest] || _archivedSteps?.Contains(latest) == true)
+        {
+            return;
+        }
+
+        var committed = await context.QueryAsync(static replica =>
+            replica.Store.State.GetCatalogAt(replica.Raft.ApplicableIndex).Clock.Steps);
+        _archivedSteps ??= await ClockMarker.ListAsync(context.Location, cancellationToken);
+        foreach (var step in committed.Where(step => !_archivedSteps.Contains(step)))
+        {
+            await ClockMarker.WriteAsync(context.Location, step, cancellationToken);
+            _archivedSteps.Add(step);
+        }
     }
 
     /// <param name="offset">Where the new entries start in the buffer.</param>

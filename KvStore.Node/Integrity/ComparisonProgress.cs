@@ -7,7 +7,7 @@ namespace KvStore.Node.Integrity;
 /// least as far as both, so the schedule and the alarm survive restarts and failovers without log entries.
 /// </summary>
 /// <remarks>
-/// A pass is identified by the cluster time at which it started, in Unix milliseconds; 0 stands for none. The JSON
+/// A pass is identified by the cluster time at which it started, in milliseconds; 0 stands for none. The JSON
 /// names of the properties are part of the disk and wire formats.
 /// </remarks>
 internal sealed record ComparisonProgress

@@ -33,6 +33,7 @@ internal sealed class Replica
     private readonly PendingWrites _writes;
     private readonly PendingReads _reads;
     private readonly Applier _applier;
+    private readonly ClockStepper _clockStepper;
     private readonly ReplicaInbox _inbox;
     private Thread? _iteratingThread; // Null between iterations.
     private TimeSpan _nextDeadline; // Of all but the read indexes, whose timer also moves between iterations.
@@ -67,6 +68,7 @@ internal sealed class Replica
         store.ObserveLoad(() => Pacer.IsBusy);
         Executor = new CommandExecutor(store.State.LogTail, Commands, runner, Pacer, Clock, log);
         Expiration = new ExpirationSweeper(store, Executor, Clock);
+        _clockStepper = new ClockStepper(Raft, store.State.LogTail, Executor, log);
         _writes = new PendingWrites(Raft, Commands, Statistics);
         _reads = new PendingReads(RaftNode, options.WriteTimeout);
         Waits = new WriteWaits(time);
@@ -205,7 +207,7 @@ internal sealed class Replica
     /// <summary>For how long writes wait before they are logged, and why.</summary>
     public WriteWaits Waits { get; }
 
-    /// <summary>The cluster time, in milliseconds since the Unix epoch. Thread-safe.</summary>
+    /// <summary>The cluster time, in milliseconds. Thread-safe.</summary>
     public long NowMs => Clock.NowMs;
 
     /// <summary>Called on the loop whenever this node has become the leader.</summary>
@@ -369,11 +371,13 @@ internal sealed class Replica
         ReadIndexes.CompleteReady();
         Recovery.ScanIfDue();
         Comparison.Tick();
+        _clockStepper.StepIfDue();
         SendOutput();
 
         var untilApply = _applier.ApplyIfDue();
         var untilStatus = StatusPublisher.PublishIfDue();
         var hasWaitChanged = (wasTransferring && !Raft.IsTransferringLeadership)
+            || (queueWait == WaitReason.PreviousLease && !_admission.MustOutwaitPreviousLease)
             || (queueWait == WaitReason.HeadroomReports && !Quota.IsAwaitingReports)
             || Raft.IsApplyBehind != _applier.IsBehind;
         if (_inbox.HasPostedActions || hasWaitChanged || (mayPropose && _proposer.HasPending))
@@ -571,7 +575,10 @@ internal sealed class Replica
 
     private void Tick()
     {
-        RaftNode.IsSlewPaused = Store.State.LogTail.Catalog.Slots?.Move is { TimeShiftMs: not 0 };
+        var catalog = Store.State.LogTail.Catalog;
+        Clock.Steps = catalog.Clock;
+        RaftNode.UnixOffsetMs = catalog.Clock.OffsetMs;
+        RaftNode.IsSlewPaused = catalog.Slots?.Move is { TimeShiftMs: not 0 };
         RaftNode.Tick(Now, _time.GetUtcNow().ToUnixTimeMilliseconds());
         UpdateClock();
         Quota.MeasureIfDue(Now);

@@ -1,3 +1,5 @@
+using KvStore.Storage;
+
 namespace KvStore.Node.Runtime;
 
 /// <summary>
@@ -19,11 +21,21 @@ internal sealed class ClusterTime(TimeProvider time)
     /// <summary>The monotonic time since this instance was created. The Raft core's timers use this scale.</summary>
     public TimeSpan Elapsed => new((long)((time.GetTimestamp() - _startedAt) * _ticksPerTimestamp));
 
-    /// <summary>The cluster time, in milliseconds since the Unix epoch.</summary>
-    public long NowMs => ToClusterTimeMs(Elapsed);
+    /// <summary>The cluster time, in milliseconds.</summary>
+    public long NowMs => NowUs / 1_000;
 
-    /// <summary>The cluster time, in microseconds since the Unix epoch.</summary>
+    /// <summary>The cluster time, in microseconds.</summary>
     public long NowUs => ToClusterTimeUs(Elapsed);
+
+    /// <summary>The time to show to clients, in Unix milliseconds. Unlike the cluster time, it can jump.</summary>
+    public long UnixNowMs => Steps.ToUnixMs(NowMs);
+
+    /// <summary>Converts to Unix time outside a transaction, as the end of the log has it. The loop sets it.</summary>
+    public ClockSteps Steps
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    } = ClockSteps.None;
 
     /// <inheritdoc cref="RaftStatus.ClockOffset"/>
     public TimeSpan Offset => new(Volatile.Read(ref _offsetTicks));
@@ -51,10 +63,7 @@ internal sealed class ClusterTime(TimeProvider time)
     public void AdvancePast(long timeUs) =>
         Volatile.Write(ref _minTimeTicks, Math.Max(_minTimeTicks, (timeUs + 1) * TimeSpan.TicksPerMicrosecond));
 
-    /// <summary>Converts a current or future value of <see cref="Elapsed"/> to cluster time.</summary>
-    public long ToClusterTimeMs(TimeSpan elapsed) => ToClusterTimeUs(elapsed) / 1_000;
-
-    /// <inheritdoc cref="ToClusterTimeMs"/>
+    /// <summary>Converts a current value of <see cref="Elapsed"/> to cluster time.</summary>
     public long ToClusterTimeUs(TimeSpan elapsed) =>
         Math.Max((elapsed + Offset).Ticks, Volatile.Read(ref _minTimeTicks)) / TimeSpan.TicksPerMicrosecond;
 }

@@ -15,6 +15,9 @@ internal enum WaitReason
     /// <summary>All writes wait so that the next leader can catch up.</summary>
     LeadershipTransfer,
 
+    /// <summary>All writes wait until the previous leader can no longer report a key as expired.</summary>
+    PreviousLease,
+
     /// <summary>All writes wait until the followers of a new leader have said how much space they have.</summary>
     HeadroomReports,
 
@@ -38,9 +41,6 @@ internal enum WaitReason
 
     /// <summary>The write is part of a bulk load, which lets other clients go first.</summary>
     BulkLoad,
-
-    /// <summary>The write has found a key alive that the previous leader could still report as expired.</summary>
-    PreviousLease,
 
     /// <summary>The write's proxy has yet to receive earlier replies that the log does not hold.</summary>
     Proxy,

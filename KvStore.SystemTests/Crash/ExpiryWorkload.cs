@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Net;
 
 namespace KvStore.SystemTests.Crash;
 
@@ -7,10 +6,6 @@ namespace KvStore.SystemTests.Crash;
 /// Creates one key after another with a short TTL, tries to renew it at the last moment, and reads it through both
 /// endpoints of a proxy until it has expired. Once any client has found it missing, none may find it alive.
 /// </summary>
-/// <remarks>
-/// A new leader's cluster time can be behind its predecessor's (Rule 15), so only the keys whose whole history is
-/// within one term are checked.
-/// </remarks>
 internal sealed class ExpiryWorkload(ProcessNode proxy, string keyPrefix, int seed) : IAsyncDisposable
 {
     private const string Alive = ":1";
@@ -31,7 +26,7 @@ internal sealed class ExpiryWorkload(ProcessNode proxy, string keyPrefix, int se
 
     /// <summary>The number of keys, and of those that are checked.</summary>
     public string Summary =>
-        $"{_keyCount} expiring keys, {_histories.Count} within one term, "
+        $"{_keyCount} expiring keys, {_histories.Count} checked, "
         + $"{ConclusiveCount} renewed and then seen to expire on both endpoints";
 
     private int ConclusiveCount => _histories.Count(history => history.IsConclusive);
@@ -56,45 +51,17 @@ internal sealed class ExpiryWorkload(ProcessNode proxy, string keyPrefix, int se
 
     private async Task RunAsync()
     {
-        var term = await GetTermAsync();
         while (!_isStopping)
         {
-            var history = await RecordKeyAsync($"{keyPrefix}{_keyCount++}");
-            var termAfter = await GetTermAsync();
-            if (history is not null && termAfter == term)
+            if (await RecordKeyAsync($"{keyPrefix}{_keyCount++}") is { } history)
             {
                 _histories.Enqueue(history);
             }
-
-            term = termAfter;
-        }
-    }
-
-    // Returns the term of a new committed write, or null when stopping. A node's status could be a deposed leader's.
-    private async Task<string?> GetTermAsync()
-    {
-        while (!_isStopping)
-        {
-            try
+            else
             {
-                if (await proxy.ExecuteAsync($"SET {keyPrefix}term {Tick()}", RequestTimeout) == "+OK")
-                {
-                    using var response = await proxy.Client.GetAsync($"/keys/{keyPrefix}term?latest=true");
-                    if (response.StatusCode == HttpStatusCode.OK)
-                    {
-                        return response.Headers.ETag!.Tag.Trim('"').Split('-')[0];
-                    }
-                }
+                await Task.Delay(ThinkTimeMs);
             }
-            catch (Exception e) when (NetworkFailure.Matches(e))
-            {
-                // The leader has failed during the response.
-            }
-
-            await Task.Delay(ThinkTimeMs);
         }
-
-        return null;
     }
 
     // Returns null if the key may not have been created.

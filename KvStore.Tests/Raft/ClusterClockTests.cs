@@ -96,13 +96,13 @@ public sealed class ClusterClockTests
     [InlineData(HourMs, 101_000)]
     [InlineData(-HourMs, 99_000)]
     [InlineData(300, 100_300)]
-    public void The_clock_slews_towards_the_median_wall_clock_by_at_most_one_percent(long skewMs, long elapsedMs)
+    public void The_clock_slews_towards_the_wall_clocks_by_at_most_one_percent(long skewMs, long elapsedMs)
     {
         _clock.InitializeAsLeader([new(LogTimeMs, IsClusterTime: false)], Seconds(0));
         for (var second = 1; second <= 100; second++)
         {
-            var medianMs = LogTimeMs + (second * 1_000) + skewMs;
-            _clock.SlewTowards([medianMs, 0, long.MaxValue / 1_000_000], Seconds(second));
+            var errorMs = LogTimeMs + (second * 1_000) + skewMs - _clock.GetTimeMs(Seconds(second));
+            _clock.Slew(TimeSpan.FromMilliseconds(errorMs), Seconds(second));
         }
 
         Assert.Equal(LogTimeMs + elapsedMs, _clock.GetTimeMs(Seconds(100)));

@@ -47,7 +47,7 @@ internal sealed class CommandHarness : IDisposable
         _store.Commit(new HardState(Format: format) { Terms = [new TermStart(1, 1)] });
     }
 
-    /// <summary>The cluster time in Unix milliseconds. It advances only when a test sets it.</summary>
+    /// <summary>The cluster time in milliseconds. It advances only when a test sets it.</summary>
     public long NowMs { get; set; } = 1_000_000_000;
 
     /// <summary>The database in which the next command starts. <c>SELECT</c> changes it.</summary>

@@ -11,8 +11,8 @@ public sealed class SlotMoveClockTests : SlotMoveTestBase
 {
     private const long HourMs = 3_600_000;
 
-    private readonly WallClock _sourceClock = new();
-    private readonly WallClock _targetClock = new();
+    private readonly SteppingClock _sourceClock = new();
+    private readonly SteppingClock _targetClock = new();
 
     [Theory]
     [InlineData(true)]
@@ -72,13 +72,14 @@ public sealed class SlotMoveClockTests : SlotMoveTestBase
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task A_cluster_time_that_is_ahead_is_corrected_only_after_the_move(bool isSourceAhead)
+    public async Task A_cluster_time_slews_only_after_the_move(bool isSourceAhead)
     {
         var shard = isSourceAhead ? Source : Target;
         await StartAheadAsync(shard);
         var adding = await AddUntilAsync(response => response.Index > 0);
         var clock = shard.Nodes.Leader.Services.GetRequiredService<MoveContext>().Replica.Clock;
         var offset = clock.Offset;
+        GetClock(shard).Offset -= TimeSpan.FromMilliseconds(300);
         var untilMs = clock.NowMs + 1_000;
 
         await Eventually.IsTrueAsync("several heartbeats", () => Task.FromResult(clock.NowMs > untilMs));
@@ -99,7 +100,7 @@ public sealed class SlotMoveClockTests : SlotMoveTestBase
         await RunAsync(Source, "SET a 1");
         await JoinAsync();
         var beforeMove = await BackUpAsync();
-        await StartAheadAsync(Target);
+        await RestartAheadAsync(Target);
 
         (await AddAsync()).AssertSuccess();
 
@@ -177,6 +178,40 @@ public sealed class SlotMoveClockTests : SlotMoveTestBase
         Assert.Equal(9_000_000_000_000, await ReadLastNumberAsync("PEXPIRETIME a"));
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Expiry_times_stay_the_same_if_only_the_cluster_times_differ(bool isSourceAhead)
+    {
+        await StartAheadAsync(isSourceAhead ? Source : Target);
+        await RunAsync(Source, "SET a v PXAT 9000000000000");
+        var target = Target.Nodes.Leader.Services.GetRequiredService<MoveContext>();
+        StopsAt = response =>
+        {
+            response.TimeMs = target.Replica.Clock.UnixNowMs - response.UnixOffsetMs - 100;
+            return false;
+        };
+
+        (await AddAsync()).AssertSuccess();
+
+        Assert.Equal(9_000_000_000_000, await ReadLastNumberAsync("PEXPIRETIME a"));
+    }
+
+    [Theory]
+    [InlineData(8)]
+    [InlineData(-2)]
+    public async Task A_step_of_both_shards_during_a_move_changes_no_TTL(int hours)
+    {
+        await RunAsync(Source, $"SET a v PX {HourMs}");
+        var adding = await AddUntilAsync(response => response.Index > 0);
+
+        await _sourceClock.StepAsync(TimeSpan.FromHours(hours), Source.Nodes.Leader);
+        await _targetClock.StepAsync(TimeSpan.FromHours(hours), Target.Nodes.Leader);
+        await ResumeAsync(adding);
+
+        Assert.InRange(await ReadLastNumberAsync("PTTL a"), HourMs / 2, HourMs + 1_000);
+    }
+
     protected override void ConfigureSource(IServiceCollection services) =>
         services.AddSingleton<TimeProvider>(_sourceClock);
 
@@ -186,19 +221,18 @@ public sealed class SlotMoveClockTests : SlotMoveTestBase
     // The cluster time stays two hours ahead, although the wall clock is corrected.
     private async Task StartAheadAsync(TestShard shard)
     {
-        var clock = shard == Source ? _sourceClock : _targetClock;
-        clock.Error = TimeSpan.FromHours(2);
-        await shard.RestartAsync(shard == Source ? [Source] : [Source, Target]);
-        clock.Error = TimeSpan.Zero;
+        await RestartAheadAsync(shard);
+        await GetClock(shard).StepAsync(TimeSpan.FromHours(-2), shard.Nodes.Leader);
     }
+
+    private Task RestartAheadAsync(TestShard shard)
+    {
+        GetClock(shard).Offset += TimeSpan.FromHours(2);
+        return shard.RestartAsync(shard == Source ? [Source] : [Source, Target]);
+    }
+
+    private SteppingClock GetClock(TestShard shard) => shard == Source ? _sourceClock : _targetClock;
 
     private async Task<long> ReadLastNumberAsync(string command) =>
         long.Parse((await Target.Primary.ExecuteAsync(command)).Split(':')[^1], CultureInfo.InvariantCulture);
-
-    private sealed class WallClock : TimeProvider
-    {
-        public TimeSpan Error { get; set; }
-
-        public override DateTimeOffset GetUtcNow() => base.GetUtcNow() + Error;
-    }
 }

@@ -326,6 +326,7 @@ internal static class Simulation
     private static string? FindDivergence(World world) => FindReplicationDivergence(world)
         ?? FindMembershipDivergence(world)
         ?? FindStateDivergence(world)
+        ?? world.Oracle.FindWrongUnixTime()
         ?? world.ConvergenceChecks.Select(check => check()).FirstOrDefault(divergence => divergence is not null);
 
     // Returns null if all members are idle, follow the preferred leader and have applied the whole log.

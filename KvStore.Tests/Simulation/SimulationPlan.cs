@@ -77,7 +77,7 @@ internal sealed record SimulationPlan
     {
         var random = CreateRandom(seed);
         var nodeCount = random.OneIn(4) ? random.Pick(3, 5, 6) : random.Next(MinNodeCount, MaxNodeCount + 1);
-        var faults = PickSubset(random, Enum.GetValues<Fault>(), share: random.Pick(0.2, 0.5, 0.5, 0.9));
+        var faults = PickFaults(random, seed);
         var spareCount = faults.Contains(Fault.MembershipChange)
             ? Math.Min(random.Pick(1, 2, 3, 8), MaxNodeCount - nodeCount)
             : 0;
@@ -165,6 +165,13 @@ internal sealed record SimulationPlan
     [
         .. PickSubset(random, Enum.GetValues<Workload>().Except([Workload.FollowerReads]), random.Pick(0.3, 0.6, 0.9)),
         .. Only(Workload.FollowerReads, when: seed % 3 == 2),
+    ];
+
+    // Nor do the steps of the clocks.
+    private static HashSet<Fault> PickFaults(Random random, int seed) =>
+    [
+        .. PickSubset(random, Enum.GetValues<Fault>().Except([Fault.ClockSteps]), random.Pick(0.2, 0.5, 0.5, 0.9)),
+        .. Only(Fault.ClockSteps, when: seed % 5 == 3),
     ];
 
     private static HashSet<T> PickSubset<T>(Random random, IEnumerable<T> items, double share) =>

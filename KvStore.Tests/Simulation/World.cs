@@ -90,6 +90,9 @@ internal sealed class World
     /// <summary>Whether the fault phase has ended, so that continuous faults must stop.</summary>
     public bool AreFaultsOver { get; set; }
 
+    /// <summary>Whether any machine has had a <see cref="Machine.WallClockStep"/>.</summary>
+    public bool HasClockSteps { get; set; }
+
     /// <summary>When a wrong wall clock was last corrected.</summary>
     public TimeSpan WallClocksCorrectedAt { get; set; }
 

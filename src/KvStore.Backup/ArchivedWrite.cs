@@ -5,7 +5,7 @@ namespace KvStore.Backup;
 
 /// <summary>A log entry, as an operator would recognize it.</summary>
 /// <param name="Index">The entry's log index.</param>
-/// <param name="Time">The cluster time at which the entry was proposed.</param>
+/// <param name="Time">When the entry was proposed.</param>
 /// <param name="IsFlush">Whether the entry flushes or swaps databases.</param>
 /// <param name="Change">One line, such as <c>FLUSHALL</c> or <c>delete "orders"</c>. It never has a value.</param>
 public sealed record ArchivedWrite(long Index, DateTimeOffset Time, bool IsFlush, string Change)
@@ -17,8 +17,8 @@ public sealed record ArchivedWrite(long Index, DateTimeOffset Time, bool IsFlush
     public IReadOnlyList<int> Databases { get; private init; } = [];
 
     /// <summary>Describes an entry for which <see cref="Entry.IsWrite"/> holds.</summary>
-    internal static ArchivedWrite From(Entry entry) => new(
-        entry.Index, DateTimeOffset.FromUnixTimeMilliseconds(entry.TimeMs), entry.AffectsUnlistedKeys, Describe(entry))
+    internal static ArchivedWrite From(Entry entry, ClockSteps clock) => new(
+        entry.Index, clock.ToDateAsOfThen(entry.TimeMs), entry.AffectsUnlistedKeys, Describe(entry))
     {
         Databases = entry.AffectsUnlistedKeys ? entry.GetReplacedDatabases() : [],
     };

@@ -1,7 +1,7 @@
 namespace KvStore.Backup;
 
 /// <summary>A point in a cluster's history: a time, a log index or, with neither, the latest one.</summary>
-/// <param name="Time">Selects the state before the first entry whose cluster time is later.</param>
+/// <param name="Time">Selects the state before the first entry that was logged later.</param>
 /// <param name="Index">Selects the state after this entry.</param>
 /// <param name="ClusterId">The cluster whose backups to use; null for whichever has the point.</param>
 public sealed record RestorePoint(DateTimeOffset? Time = null, long? Index = null, string? ClusterId = null)

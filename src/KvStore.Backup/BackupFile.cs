@@ -48,13 +48,14 @@ public sealed class BackupFile : IBackupTarget
     {
         await using var archive = new TarWriter(file, leaveOpen: true);
         var parts = new List<BackupObject>();
+        var timeMs = reader.UnixTimeMs; // A file has no ClockMarker with which to convert the time in its names.
         BackupSnapshot? snapshot = null;
         SnapshotChunk chunk;
         do
         {
             var startedAt = Stopwatch.GetTimestamp();
             chunk = reader.ReadChunk();
-            snapshot ??= BackupSnapshot.Create(ClusterId, Random.Shared, chunk.Index, chunk.TimeMs);
+            snapshot ??= BackupSnapshot.Create(ClusterId, Random.Shared, chunk.Index, timeMs);
             parts.Add(await AddAsync(snapshot.GetPartStem(chunk.Number), chunk.ToByteArray()));
 
             // Without a pause, the next part would be read on the thread that has completed the write.

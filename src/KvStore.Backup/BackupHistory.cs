@@ -1,3 +1,5 @@
+using KvStore.Storage;
+
 namespace KvStore.Backup;
 
 /// <summary>The backups of one cluster, as far as a listing tells. No object has been read or checked.</summary>
@@ -15,6 +17,8 @@ public sealed class BackupHistory
         IncompleteSnapshots = snapshots.FindAll(snapshot => !snapshot.IsComplete);
         Segments = [.. listing.Select(LogSegment.Parse).OfType<LogSegment>().OrderBy(segment => segment.FirstIndex)];
         GapMarkers = [.. listing.Select(GapMarker.Parse).OfType<GapMarker>()];
+        ClockMarkers = [.. listing.Select(ClockMarker.Parse).OfType<ClockMarker>()];
+        Clock = new([.. ClockMarkers.Select(marker => marker.Step).OrderBy(step => step.AtMs)]);
         SizeBytes = snapshots.Sum(snapshot => snapshot.SizeBytes) + Segments.Sum(segment => segment.Source.SizeBytes);
         Ranges = FindRanges();
         Gaps = FindGaps();
@@ -37,6 +41,12 @@ public sealed class BackupHistory
 
     /// <summary>Where leaders have skipped entries, ordered by index.</summary>
     public IReadOnlyList<GapMarker> GapMarkers { get; }
+
+    /// <summary>The steps of the wall clocks, oldest first.</summary>
+    public IReadOnlyList<ClockMarker> ClockMarkers { get; }
+
+    /// <summary>Converts the cluster times of the snapshots and the log to the times that operators use.</summary>
+    public ClockSteps Clock { get; }
 
     /// <summary>
     /// The points that can be restored, oldest first. A range starts at a snapshot, and ends where the log that follows
@@ -92,19 +102,20 @@ public sealed class BackupHistory
         var position = 0;
         foreach (var snapshot in Snapshots)
         {
+            var timeMs = Clock.ToUnixAsOfThenMs(snapshot.TimeMs);
             if (ranges.Count == 0 || snapshot.Index > ranges[^1].LastIndex)
             {
-                ranges.Add(new BackupRange(snapshot.Index, snapshot.Index, snapshot.TimeMs, snapshot.TimeMs));
+                ranges.Add(new BackupRange(snapshot.Index, snapshot.Index, timeMs, timeMs));
             }
 
             var lastIndex = ranges[^1].LastIndex;
-            var lastTimeMs = Math.Max(ranges[^1].LastTimeMs, snapshot.TimeMs);
+            var lastTimeMs = Math.Max(ranges[^1].LastTimeMs, timeMs);
             for (; position < Segments.Count && Segments[position].FirstIndex <= lastIndex + 1; position++)
             {
                 if (Segments[position].LastIndex > lastIndex)
                 {
                     lastIndex = Segments[position].LastIndex;
-                    lastTimeMs = Math.Max(lastTimeMs, Segments[position].TimeMs);
+                    lastTimeMs = Math.Max(lastTimeMs, Clock.ToUnixAsOfThenMs(Segments[position].TimeMs));
                 }
             }
 
@@ -122,7 +133,8 @@ public sealed class BackupHistory
         if (Ranges is [.., var last] && Segments.MaxBy(segment => segment.LastIndex) is { } newest
             && newest.LastIndex > last.LastIndex)
         {
-            gaps.Add(new BackupRange(last.LastIndex + 1, newest.LastIndex, last.LastTimeMs, newest.TimeMs));
+            var timeMs = Clock.ToUnixAsOfThenMs(newest.TimeMs);
+            gaps.Add(new BackupRange(last.LastIndex + 1, newest.LastIndex, last.LastTimeMs, timeMs));
         }
 
         return gaps;

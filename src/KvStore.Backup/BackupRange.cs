@@ -1,6 +1,6 @@
 namespace KvStore.Backup;
 
-/// <summary>An inclusive range of log indexes, and the cluster times, in Unix milliseconds, of its two ends.</summary>
+/// <summary>An inclusive range of log indexes, and the times, in Unix milliseconds, of its two ends.</summary>
 public sealed record BackupRange(long FirstIndex, long LastIndex, long FirstTimeMs, long LastTimeMs)
 {
     /// <summary>Formats a time in UTC, as in <c>2026-03-01T09:30:00.250Z</c>.</summary>

@@ -5,7 +5,7 @@ namespace KvStore.Backup;
 /// <summary>The outcome of a restore.</summary>
 /// <param name="ClusterId">The cluster whose backups were used.</param>
 /// <param name="Index">The last log entry that the store reflects.</param>
-/// <param name="Time">The cluster time of that entry, or of the snapshot if no entry was replayed.</param>
+/// <param name="Time">The time of that entry, or of the snapshot if no entry was replayed.</param>
 /// <param name="SnapshotIndex">The index of the snapshot after which the log was replayed.</param>
 /// <param name="Warnings">What the operator should know, such as a damaged snapshot, in full sentences.</param>
 public sealed record RestoreResult(
@@ -46,7 +46,7 @@ public sealed class BackupRestorer(
         var snapshot = await InstallLatestSnapshotAsync(cancellationToken);
         await ReplayLogAsync(cancellationToken);
         _store.Finish();
-        var time = DateTimeOffset.FromUnixTimeMilliseconds(_store.TimeMs);
+        var time = store.State.Visible.Catalog.Clock.ToDateAsOfThen(_store.TimeMs);
         return new RestoreResult(_history.ClusterId, _store.Index, time, snapshot.Index, _warnings);
     }
 
@@ -54,7 +54,7 @@ public sealed class BackupRestorer(
     {
         var candidates = _history.Snapshots.Where(snapshot => snapshot.Index >= _range.FirstIndex
             && snapshot.Index <= _range.LastIndex
-            && !point.IsBefore(snapshot.Index, snapshot.TimeMs));
+            && !IsAfterPoint(snapshot.Index, snapshot.TimeMs));
         foreach (var snapshot in candidates.Reverse())
         {
             try
@@ -129,7 +129,7 @@ public sealed class BackupRestorer(
             var segment = segments[position];
             foreach (var entry in segment.Decode(content).Skip((int)(_store.Index + 1 - segment.FirstIndex)))
             {
-                if (entry.Index > LastIndex || point.IsBefore(entry.Index, entry.TimeMs))
+                if (entry.Index > LastIndex || IsAfterPoint(entry.Index, entry.TimeMs))
                 {
                     ReportProgress(_totalBytes);
                     return true;
@@ -144,6 +144,9 @@ public sealed class BackupRestorer(
         return false;
     }
 
+    private bool IsAfterPoint(long index, long clusterTimeMs) =>
+        point.IsBefore(index, _history.Clock.ToUnixAsOfThenMs(clusterTimeMs));
+
     private void ReportProgress(long doneBytes)
     {
         _doneBytes = doneBytes;
@@ -154,7 +157,8 @@ public sealed class BackupRestorer(
     private List<LogSegment> PlanReplay(long afterIndex)
     {
         var segments = afterIndex < LastIndex ? _history.FindSegmentsAfter(afterIndex, _unusableSegments) : [];
-        var last = segments.FindIndex(segment => segment.LastIndex >= LastIndex || segment.TimeMs > point.TimeMs);
+        var last = segments.FindIndex(
+            segment => segment.LastIndex >= LastIndex || IsAfterPoint(segment.LastIndex, segment.TimeMs));
         return last < 0 ? segments : segments[..(last + 1)];
     }
 }

@@ -10,7 +10,7 @@ namespace KvStore.Backup;
 /// </remarks>
 /// <param name="Folder">The prefix of the objects' names, with a final slash.</param>
 /// <param name="Index">The last log entry that the snapshot reflects.</param>
-/// <param name="TimeMs">The cluster time, in Unix milliseconds, at which the cluster had this state.</param>
+/// <param name="TimeMs">The cluster time, in milliseconds, at which the cluster had this state.</param>
 public sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
 {
     /// <summary>The manifest's name; null if the snapshot is still being written, or was abandoned.</summary>
@@ -21,9 +21,6 @@ public sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
 
     /// <summary>Whether the listing has the manifest, and as many parts as the manifest's name announces.</summary>
     public bool IsComplete { get; init; }
-
-    /// <summary>The cluster time at which the cluster had this state.</summary>
-    public DateTimeOffset Time => DateTimeOffset.FromUnixTimeMilliseconds(TimeMs);
 
     /// <summary>The stored size of all objects. It is added up on each call.</summary>
     public long SizeBytes => Objects.Sum(item => item.SizeBytes);

@@ -76,7 +76,8 @@ public static class BackupVerifier
             .Where(snapshot => listed.Contains(snapshot.Manifest!) && !failed.Contains(snapshot.Manifest!))
             .SelectMany(snapshot => snapshot.Objects)
             .Concat(history.Segments.Concat(merged).Select(segment => segment.Source))
-            .Where(item => !failed.Contains(item.Name));
+            .Where(item => !failed.Contains(item.Name))
+            .Concat(history.ClockMarkers.Select(marker => marker.Source));
         return new VerifyResult(
             new BackupHistory(history.ClusterId, [.. intact]),
             [.. damaged.Where(damage => listed.Contains(damage.Owner)).Select(damage => damage.Error)],

@@ -12,10 +12,10 @@ public sealed class LogSearch(IBackupTarget target)
     /// <summary>If not null, only flushes and the writes to this key, in any database, match.</summary>
     public byte[]? Key { get; init; }
 
-    /// <summary>The inclusive lower bound of the cluster time, in Unix milliseconds.</summary>
+    /// <summary>The inclusive lower bound of the time, in Unix milliseconds.</summary>
     public long SinceMs { get; init; } = long.MinValue;
 
-    /// <summary>The inclusive upper bound of the cluster time, in Unix milliseconds.</summary>
+    /// <summary>The inclusive upper bound of the time, in Unix milliseconds.</summary>
     public long UntilMs { get; init; } = long.MaxValue;
 
     /// <summary>Receives a sentence for each part of the log that cannot be searched.</summary>
@@ -28,11 +28,13 @@ public sealed class LogSearch(IBackupTarget target)
     {
         var unusable = new HashSet<string>();
         var segments = SortByEnd(history, unusable);
+        var clock = history.Clock;
 
         // Times never decrease along the log, so the first segment that ends too late holds the last possible match.
-        var start = segments.Find(segment => segment.TimeMs > UntilMs) ?? segments.LastOrDefault();
+        var start = segments.Find(segment => clock.ToUnixAsOfThenMs(segment.TimeMs) > UntilMs)
+            ?? segments.LastOrDefault();
         var nextIndex = start?.LastIndex ?? 0;
-        while (Pop(segments, nextIndex) is { } segment && segment.TimeMs >= SinceMs)
+        while (Pop(segments, nextIndex) is { } segment && clock.ToUnixAsOfThenMs(segment.TimeMs) >= SinceMs)
         {
             if (await TryReadAsync(segment, cancellationToken) is not { } entries)
             {
@@ -48,9 +50,9 @@ public sealed class LogSearch(IBackupTarget target)
                 OnWarning($"The archive lacks the entries {segment.LastIndex + 1} to {nextIndex}.");
             }
 
-            foreach (var entry in entries.Where(entry => entry.Index <= nextIndex && IsMatch(entry)).Reverse())
+            foreach (var entry in entries.Where(entry => entry.Index <= nextIndex && IsMatch(entry, clock)).Reverse())
             {
-                yield return ArchivedWrite.From(entry);
+                yield return ArchivedWrite.From(entry, clock);
             }
 
             nextIndex = segment.FirstIndex - 1;
@@ -87,9 +89,10 @@ public sealed class LogSearch(IBackupTarget target)
         }
     }
 
-    private bool IsMatch(Entry entry) =>
+    private bool IsMatch(Entry entry, ClockSteps clock) =>
         entry.IsWrite
-        && entry.TimeMs >= SinceMs
-        && entry.TimeMs <= UntilMs
+        && clock.ToUnixAsOfThenMs(entry.TimeMs) is var timeMs
+        && timeMs >= SinceMs
+        && timeMs <= UntilMs
         && (entry.AffectsUnlistedKeys || (!OnlyFlushes && (Key is null || ArchivedWrite.HasKey(entry, Key))));
 }

@@ -7,7 +7,7 @@ namespace KvStore.Backup;
 /// Its name is <c>CLUSTER/log/DATE/HOUR/LAST-FIRST-TIME-FORMAT-…</c>, so a listing tells all that a catalog needs.
 /// Segments can overlap. They then agree, because committed entries never change.
 /// </remarks>
-/// <param name="TimeMs">The cluster time of the last entry, in Unix milliseconds.</param>
+/// <param name="TimeMs">The cluster time of the last entry, in milliseconds.</param>
 /// <param name="Format">The cluster's format when the segment was written.</param>
 public sealed record LogSegment(BackupObject Source, long FirstIndex, long LastIndex, long TimeMs, int Format)
 {

@@ -18,8 +18,14 @@ public static class Retention
 
     /// <summary>Returns the names of the objects to delete, in an order in which that can stop at any point.</summary>
     /// <param name="verifiedBase">A candidate that has been read in full.</param>
-    public static IEnumerable<string> FindExpired(BackupHistory history, BackupSnapshot verifiedBase) =>
-        FindPreceding(history, verifiedBase).Select(item => item.Name);
+    public static IEnumerable<string> FindExpired(BackupHistory history, BackupSnapshot verifiedBase)
+    {
+        // The last step before the base still applies to it.
+        var markers = history.ClockMarkers.Where(marker => marker.Step.AtMs <= verifiedBase.TimeMs).SkipLast(1);
+        return FindPreceding(history, verifiedBase)
+            .Concat(markers.Select(marker => marker.Source))
+            .Select(item => item.Name);
+    }
 
     private static IEnumerable<BackupObject> FindPreceding(BackupHistory history, BackupSnapshot kept)
     {

@@ -22,6 +22,9 @@ public static class FormatVersions
     /// </summary>
     public const int OldestPeer = 10;
 
+    /// <summary>The first format in which the log records the steps of the wall clocks (Rule 15).</summary>
+    public const int ClockSteps = 11;
+
     /// <summary>The latest format that this release can read.</summary>
-    public const int Latest = 10;
+    public const int Latest = 11;
 }

@@ -78,6 +78,12 @@ public sealed record VoteResponse(bool IsGranted, bool IsLearner) : Message
 
     /// <summary>The node that holds that lease; null if the responder does not know.</summary>
     public string? LeaseHolderId { get; init; }
+
+    /// <summary>The holder's cluster time at the end of that lease; 0 if it is unknown (Rule 15).</summary>
+    public long LeaseEndTimeMs { get; init; }
+
+    /// <summary>The latest cluster time that the responder knows a leader to have reached; 0 for none.</summary>
+    public long LeaderTimeMs { get; init; }
 }
 
 /// <summary>
@@ -142,7 +148,7 @@ public sealed record AppendEntries(
     /// <summary>Whether the leader reaches a majority. If not, its followers try to elect another (Rule 4).</summary>
     public bool HasMajority { get; init; }
 
-    /// <summary>The cluster time in Unix milliseconds.</summary>
+    /// <summary>The cluster time in milliseconds.</summary>
     [JsonPropertyName("ClockMs")]
     public long ClusterTimeMs { get; init; }
 
@@ -207,6 +213,9 @@ public sealed record AppendResponse(long MatchIndex, long VisibleIndex, IReadOnl
 
     /// <summary>The length in that request.</summary>
     public int LeaseDurationMs { get; init; }
+
+    /// <summary>The cluster time at which the follower's process last stopped leading; 0 if it has not led.</summary>
+    public long LedUntilMs { get; init; }
 
     /// <summary>Whether the follower's store is damaged. This asks for a <see cref="RebuildGrant"/>.</summary>
     public bool IsDamaged { get; init; }

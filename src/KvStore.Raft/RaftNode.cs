@@ -65,6 +65,9 @@ public sealed class RaftNode
     /// <summary>Whether this node, as the leader, stops correcting the cluster time towards the wall clocks.</summary>
     public bool IsSlewPaused { set => _state.Clock.IsSlewPaused = value; }
 
+    /// <summary>The Unix time minus the cluster time, as the end of this node's log has it (Rule 15).</summary>
+    public long UnixOffsetMs { set => _state.Clock.UnixOffsetMs = value; }
+
     /// <summary>The monotonic time by which the driver must run the next step.</summary>
     public TimeSpan NextTimer
     {

@@ -54,6 +54,12 @@ internal sealed class RaftState(
     /// <summary>The latest lease that this node has granted, which it reports with its votes.</summary>
     public GrantedLease GrantedLease { get; set; }
 
+    /// <inheritdoc cref="VoteResponse.LeaderTimeMs"/>
+    public long LeaderTimeMs { get; set; }
+
+    /// <inheritdoc cref="AppendResponse.LedUntilMs"/>
+    public long LedUntilMs { get; private set; }
+
     public string ClusterId { get; set; } = hardState.ClusterId;
 
     /// <inheritdoc cref="HardState.BootstrapIndex"/>
@@ -186,6 +192,12 @@ internal sealed class RaftState(
     public void EnterTerm(long term)
     {
         Invariant.Check(term > Term, $"Election Safety: cannot move from term {Term} to term {term}.");
+        if (Leader is not null)
+        {
+            LedUntilMs = Clock.GetTimeMs(Now);
+            LeaderTimeMs = LedUntilMs;
+        }
+
         Term = term;
         VotedFor = "";
         Leader = null;

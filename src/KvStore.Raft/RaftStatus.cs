@@ -61,8 +61,11 @@ public sealed class RaftStatus
     /// <summary>Whether no commit quorum has recently confirmed that this node leads.</summary>
     public bool IsLeadershipInDoubt => _state.Leader is not { CanCommit: true, Lease.IsOverdue: false };
 
-    /// <summary>On a new leader, until when an earlier one may still be serving reads; otherwise null.</summary>
-    public TimeSpan? PreviousLeaseExpiresAt => _state.Leader?.Lease.PreviousExpiresAt;
+    /// <summary>
+    /// Whether this node is a new leader whose predecessor may still be serving reads. Its cluster time can be behind
+    /// the predecessor's until then, so it must not decide what has expired (Rule 15).
+    /// </summary>
+    public bool IsPreviousLeaseActive => _state.Leader?.Lease.IsPreviousLeaseActive ?? false;
 
     /// <summary>Whether a leadership transfer is in progress, during which new proposals must wait.</summary>
     public bool IsTransferringLeadership => _state.Leader?.Transfer.IsInProgress ?? false;
@@ -234,8 +237,14 @@ public sealed class RaftStatus
     /// <summary>The total size of the entries in the log and of those that this process has compacted.</summary>
     public long AppendedBytes => _state.Log.EndOffset;
 
-    /// <summary>The cluster time since the Unix epoch, minus the time passed to <see cref="RaftNode.Tick"/>.</summary>
+    /// <summary>The cluster time minus the time passed to <see cref="RaftNode.Tick"/>.</summary>
     public TimeSpan ClockOffset => _state.Clock.Offset;
+
+    /// <summary>
+    /// On the leader, the <see cref="RaftNode.UnixOffsetMs"/> that a step of a majority's wall clocks called for at the
+    /// last heartbeat; otherwise null.
+    /// </summary>
+    public long? WantedUnixOffsetMs => _state.Leader?.WallClocks.WantedUnixOffsetMs;
 
     /// <summary>The state behind this view, for the checks of the simulation.</summary>
     internal RaftState State => _state;

@@ -24,10 +24,11 @@ public static class RdbConverter
             return new RdbValue(DataType.Stream, [], DumpStream(RedisStream.Find(txn, key)!));
         }
 
+        var clock = txn.Catalog.Clock;
         IEnumerable<RdbElement> elements = row.Type switch
         {
             DataType.Hash => RedisHash.Find(txn, key)!.Fields()
-                .Select(field => new RdbElement(field.Key, field.Value, ExpiresAtMs: field.ExpiresAtMs)),
+                .Select(field => new RdbElement(field.Key, field.Value, ExpiresAtMs: clock.ToUnixMs(field.ExpiresAtMs))),
             DataType.Set => RedisSet.Find(txn, key)!.Enumerate().Select(member => new RdbElement(member)),
             DataType.SortedSet => RedisSortedSet.Find(txn, key)!.Members()
                 .Select(scored => new RdbElement(scored.Member, Score: scored.Score)),
@@ -50,7 +51,7 @@ public static class RdbConverter
         switch (value.Type)
         {
             case DataType.Hash:
-                RestoreHash(new RedisHash(collection), value.Elements, txn.StartTimeMs);
+                RestoreHash(new RedisHash(collection), value.Elements, txn);
                 break;
             case DataType.List:
                 var list = new RedisList(collection);
@@ -79,22 +80,23 @@ public static class RdbConverter
         stream.LastId,
         stream.MaxDeletedId,
         stream.Collection.Metadata.EntriesAdded,
-        [.. ConsumerGroup.GetAll(stream).Select(DumpGroup)],
+        [.. ConsumerGroup.GetAll(stream).Select(group => DumpGroup(group, stream.Transaction.Catalog.Clock))],
         RdbIdempotency.Create(stream.Collection.Metadata, new IdempotentProducers(stream).GetAll()));
 
-    private static RdbConsumerGroup DumpGroup(ConsumerGroup group)
+    private static RdbConsumerGroup DumpGroup(ConsumerGroup group, ClockSteps clock)
     {
-        var pending = group.Pending.Scan().ToDictionary(item => item.Id, item => item.Entry);
-        return new RdbConsumerGroup(group.Name, group.State, pending, [.. group.Consumers()]);
+        var pending = group.Pending.Scan().ToDictionary(item => item.Id, item => item.Entry.Shift(clock.OffsetMs));
+        var consumers = group.Consumers().Select(consumer => (consumer.Name, consumer.State.Shift(clock.OffsetMs)));
+        return new RdbConsumerGroup(group.Name, group.State, pending, [.. consumers]);
     }
 
-    private static void RestoreHash(RedisHash hash, List<RdbElement> fields, long nowMs)
+    private static void RestoreHash(RedisHash hash, List<RdbElement> fields, Transaction txn)
     {
         // Fields with equal expiries are listed last added first, so adding them in reverse preserves their order.
-        var expiring = fields.Where(field => field.ExpiresAtMs > nowMs).Reverse();
+        var expiring = fields.Where(field => field.ExpiresAtMs > txn.UnixStartTimeMs).Reverse();
         foreach (var field in fields.Where(field => field.ExpiresAtMs == 0).Concat(expiring))
         {
-            hash.AddNew(field.Name, field.Value, field.ExpiresAtMs);
+            hash.AddNew(field.Name, field.Value, txn.Catalog.Clock.ToClusterMs(field.ExpiresAtMs));
         }
     }
 
@@ -114,6 +116,7 @@ public static class RdbConverter
             new IdempotentProducers(stream).Restore(idempotency.Ids);
         }
 
+        var offsetMs = -stream.Transaction.Catalog.Clock.OffsetMs;
         foreach (var (name, state, pending, consumers) in value.Groups)
         {
             var group = new ConsumerGroup(stream, name, state);
@@ -124,10 +127,10 @@ public static class RdbConverter
             }
 
             group.Save();
-            consumers.ForEach(consumer => group.PutConsumer(consumer.Name, consumer.State));
+            consumers.ForEach(consumer => group.PutConsumer(consumer.Name, consumer.State.Shift(offsetMs)));
             foreach (var (id, entry) in pending)
             {
-                group.Pending.Put(id, entry);
+                group.Pending.Put(id, entry.Shift(offsetMs));
             }
         }
     }

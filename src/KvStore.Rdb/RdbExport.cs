@@ -72,7 +72,7 @@ public sealed class RdbExport
             sink(piece);
         });
         output.Write(Encoding.ASCII.GetBytes(Format.Magic));
-        WriteAuxField(output, "ctime"u8, _view.NowMs / 1_000);
+        WriteAuxField(output, "ctime"u8, _view.Catalog.Clock.ToUnixMs(_view.NowMs) / 1_000);
         WriteAuxField(output, "kvstore-index"u8, _view.Index);
         output.WriteLibraries(_hasFunctions ? _view.FunctionLibraries() : []);
         for (var database = 0; database < DatabaseCatalog.DatabaseCount; database++)
@@ -156,7 +156,7 @@ public sealed class RdbExport
             if (row.ExpiresAtMs != 0)
             {
                 output.WriteByte(RdbOpcode.ExpireTimeMs);
-                output.WriteInt64(row.ExpiresAtMs);
+                output.WriteInt64(_view.Catalog.Clock.ToUnixMs(row.ExpiresAtMs));
             }
 
             var value = ValueSource.Of(_view, row);

@@ -70,13 +70,13 @@ internal sealed class StreamSource
         }
     }
 
-    public static StreamSource Of(CollectionView stream)
+    public static StreamSource Of(CollectionView stream, ClockSteps clock)
     {
         var groups = stream.Groups().Select(group => new Group(
             group.Name,
             group.State,
-            stream.PendingEntries(group.Name),
-            stream.Consumers(group.Name),
+            stream.PendingEntries(group.Name).Select(pending => (pending.Id, pending.Entry.Shift(clock.OffsetMs))),
+            stream.Consumers(group.Name).Select(consumer => (consumer.Name, consumer.State.Shift(clock.OffsetMs))),
             consumer => stream.PendingIds(group.Name, group.State, consumer)));
         return new(stream.StreamEntries(), groups, RdbIdempotency.Create(stream.Metadata, stream.GetIdempotentIds()))
         {

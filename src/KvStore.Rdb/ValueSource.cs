@@ -34,10 +34,11 @@ internal sealed record ValueSource(DataType Type, long Count, IEnumerable<RdbEle
         }
 
         var collection = new CollectionView(view, row);
+        var clock = view.Catalog.Clock;
         var elements = row.Type switch
         {
             DataType.Hash => collection.Fields()
-                .Select(field => new RdbElement(field.Key, field.Value, ExpiresAtMs: field.ExpiresAtMs)),
+                .Select(field => new RdbElement(field.Key, field.Value, ExpiresAtMs: clock.ToUnixMs(field.ExpiresAtMs))),
             DataType.List => collection.ListElements().Select(element => new RdbElement(element)),
             DataType.Set => collection.SetMembers().Select(member => new RdbElement(member)),
             DataType.SortedSet =>
@@ -48,7 +49,7 @@ internal sealed record ValueSource(DataType Type, long Count, IEnumerable<RdbEle
             ? OfHash(elements)
             : new(row.Type, collection.Metadata.Count, elements)
             {
-                Stream = row.Type == DataType.Stream ? StreamSource.Of(collection) : null,
+                Stream = row.Type == DataType.Stream ? StreamSource.Of(collection, clock) : null,
             };
     }
 

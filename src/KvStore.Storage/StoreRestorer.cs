@@ -19,7 +19,7 @@ public sealed class StoreRestorer(NodeStore store)
     /// <summary>The index of the last entry so far, or of the snapshot.</summary>
     public long Index => store.State.LastIndex;
 
-    /// <summary>The latest cluster time so far, in Unix milliseconds.</summary>
+    /// <summary>The latest cluster time so far, in milliseconds.</summary>
     public long TimeMs { get; private set; }
 
     /// <summary>Adds the next chunk of the snapshot. Chunk 0 discards an unfinished snapshot.</summary>

@@ -42,10 +42,11 @@ internal sealed record KeyInfo(
     internal ReadOnlyMemory<byte> LargeValue { get; private init; }
 
     /// <summary>Describes the result of reading a key.</summary>
+    /// <param name="clock">Converts the key's expiry to Unix time.</param>
     /// <param name="elements">The rendered elements of a collection; null to leave them out.</param>
     /// <param name="token">The session token; null to use the log position of the value.</param>
     public static KeyInfo Create(
-        ReadOnlySpan<byte> key, ReadResult result, object? elements = null, string? token = null)
+        ReadOnlySpan<byte> key, ReadResult result, ClockSteps clock, object? elements = null, string? token = null)
     {
         string? text = null;
         string? base64 = null;
@@ -68,9 +69,9 @@ internal sealed record KeyInfo(
             }
         }
 
-        DateTime? expiresAt = result.ExpiresAtMs == 0
-            ? null
-            : DateTimeOffset.FromUnixTimeMilliseconds(Math.Min(result.ExpiresAtMs, MaxExpiresAtMs)).UtcDateTime;
+        var expiresAtMs = Math.Min(clock.ToUnixMs(result.ExpiresAtMs), MaxExpiresAtMs);
+        DateTime? expiresAt =
+            expiresAtMs == 0 ? null : DateTimeOffset.FromUnixTimeMilliseconds(expiresAtMs).UtcDateTime;
         var position = result.Position;
         var (keyText, keyBase64) = KeyEncoding.ToTextOrBase64(key);
         return new KeyInfo(

@@ -126,7 +126,11 @@ internal static class AdminEndpoints
 
     // The snapshot continues if the client stops waiting.
     private static async Task<IResult> BackUpAsync(
-        BackupService backups, NodeStatus nodeStatus, IHostApplicationLifetime lifetime, HttpContext context)
+        BackupService backups,
+        NodeStatus nodeStatus,
+        ClusterTime clock,
+        IHostApplicationLifetime lifetime,
+        HttpContext context)
     {
         if (backups.Agent is not { } agent)
         {
@@ -140,8 +144,8 @@ internal static class AdminEndpoints
         {
             var snapshot = await agent.TakeSnapshotAsync().WaitAsync(stopWaiting.Token);
             var clusterId = nodeStatus.Current.ClusterId!;
-            return JsonResponse.Create(
-                new BackupInfo(clusterId, snapshot.Index, snapshot.Time.UtcDateTime, snapshot.SizeBytes));
+            var time = clock.Steps.ToDateAsOfThen(snapshot.TimeMs).UtcDateTime;
+            return JsonResponse.Create(new BackupInfo(clusterId, snapshot.Index, time, snapshot.SizeBytes));
         }
         catch (BackupException e)
         {

@@ -128,7 +128,7 @@ internal static class ReadEndpoints
         if (precondition is null || precondition.IsSatisfiedBy(result, shard))
         {
             memory.OnSendingResponse();
-            var info = KeyInfo.Create(key, result, read.Elements, token);
+            var info = KeyInfo.Create(key, result, clock.Steps, read.Elements, token);
             return read is { Elements: { } elements, Bytes: > MaxBufferedCollectionBytes }
                 ? JsonResponse.Stream(info, elements)
                 : JsonResponse.Create(info);

@@ -79,7 +79,7 @@ internal static class RecoveryEndpoints
             [.. raft.Terms.Starts.Select(start => new TermInfo(start.Term, start.FirstIndex))],
             status.LastIndex,
             status.CommitIndex,
-            lastEntry is null ? null : DateTime.UnixEpoch.AddMilliseconds(lastEntry.TimeMs),
+            lastEntry is null ? null : replica.Clock.Steps.ToDateAsOfThen(lastEntry.TimeMs).UtcDateTime,
             status.Settings?.WriteQuorum,
             isReadable ? null : replica.Unavailability ?? status.Problem ?? "Its data cannot be used.",
             status.DescribeMembers())

@@ -2,6 +2,7 @@ using KvStore.Client;
 using KvStore.Node.Configuration;
 using KvStore.Node.Integrity;
 using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
 
 namespace KvStore.Node.Http;
 
@@ -24,11 +25,11 @@ internal static class ScrubEndpoints
         return JsonResponse.Create(new AdminInfo("scrubbing", options.NodeId), StatusCodes.Status202Accepted);
     }
 
-    private static IResult GetStatus(StateComparison stateComparison, FileScrubber scrubber)
+    private static IResult GetStatus(StateComparison stateComparison, FileScrubber scrubber, ClusterTime clock)
     {
         var comparison = stateComparison.Progress;
         DateTime? comparedAt = comparison.CompletedPassMs > 0
-            ? DateTimeOffset.FromUnixTimeMilliseconds(comparison.CompletedPassMs).UtcDateTime
+            ? clock.Steps.ToDateAsOfThen(comparison.CompletedPassMs).UtcDateTime
             : null;
         return JsonResponse.Create(new ScrubInfo(
             new ScrubPassInfo(scrubber.IsRunning, scrubber.VerifiedAt?.UtcDateTime),

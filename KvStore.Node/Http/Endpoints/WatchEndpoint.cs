@@ -64,23 +64,24 @@ internal sealed class WatchEndpoint(
         WatchEndpoint endpoint) =>
         endpoint.WatchAsync(context, KeyEncoding.ParsePrefix(prefix, prefixBase64), from, after);
 
-    private static WatchEvent CreateEvent(WatchedChange change)
+    private static WatchEvent CreateEvent(WatchedChange change, ClockSteps clock)
     {
         var header = change.Result.Value is null ? "event: delete\ndata: "u8 : "event: put\ndata: "u8;
-        var info = KeyInfo.Create(change.Key.Span, change.Result);
+        var info = KeyInfo.Create(change.Key.Span, change.Result, clock);
         return new WatchEvent([.. header, .. ApiJson.Serialize(info), (byte)'\n'], info.LargeValue);
     }
 
     // The first watcher that needs an event serializes it for all. The events of a large batch can take many times its
     // size, so there each watcher serializes one at a time, and is charged for it as for any other output.
-    private static Batch CreateBatch(List<Entry> entries)
+    private Batch CreateBatch(List<Entry> entries)
     {
         var entryBytes = entries.Sum(
             entry => entry is { IsWrite: true, Fragment: { } last } ? (long)last.TotalBytes : entry.DataBytes);
         var eventBytes = entryBytes + (EventOverheadBytes * entries.Sum(entry => (long)entry.KeyCount));
         var sharesEvents = eventBytes <= MaxSharedEventBytes;
-        var shared = entries.ConvertAll(
-            entry => new SharedEntry(WatchedEntry.Create(entry), sharesEvents ? new WatchEvent[entry.KeyCount] : null));
+        var clock = store.State.LogTail.Catalog.Clock;
+        var shared = entries.ConvertAll(entry =>
+            new SharedEntry(WatchedEntry.Create(entry), clock, sharesEvents ? new WatchEvent[entry.KeyCount] : null));
         return new Batch(shared, new SharedCharge(entryBytes + (sharesEvents ? eventBytes : 0)));
     }
 
@@ -331,11 +332,11 @@ internal sealed class WatchEndpoint(
     private sealed record Batch(List<SharedEntry> Entries, SharedCharge Charge);
 
     /// <param name="Events">The events that have been serialized, by row number; null if none are kept.</param>
-    private sealed record SharedEntry(WatchedEntry Entry, WatchEvent?[]? Events)
+    private sealed record SharedEntry(WatchedEntry Entry, ClockSteps Clock, WatchEvent?[]? Events)
     {
         // Two watchers that race create equal events.
         public WatchEvent GetEvent(WatchedChange change) =>
-            Events is null ? CreateEvent(change) : Events[change.RowNumber] ??= CreateEvent(change);
+            Events is null ? CreateEvent(change, Clock) : Events[change.RowNumber] ??= CreateEvent(change, Clock);
     }
 
     /// <summary>The change of one key, serialized as the <c>event</c> and <c>data</c> lines of an event.</summary>

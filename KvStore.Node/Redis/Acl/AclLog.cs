@@ -27,7 +27,7 @@ internal sealed class AclLog(ClusterTime clock)
     /// <param name="count">How often it has occurred.</param>
     public void Add(string reason, string context, string subject, string userName, string clientInfo, int count = 1)
     {
-        var nowMs = clock.NowMs;
+        var nowMs = clock.UnixNowMs;
 
         // The subject and the user name come from the client, and can be as long as a whole request.
         var key = new GroupKey(reason, context, Command.Truncate(subject), Command.Truncate(userName));
@@ -57,7 +57,7 @@ internal sealed class AclLog(ClusterTime clock)
     {
         lock (_lock)
         {
-            var nowMs = clock.NowMs;
+            var nowMs = clock.UnixNowMs;
             return _entries.Take(count).Select(entry => Describe(entry, nowMs)).ToArray();
         }
     }

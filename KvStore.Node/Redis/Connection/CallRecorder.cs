@@ -144,7 +144,7 @@ internal sealed class CallRecorder(RedisConnection connection)
         if (_server.PubSub.HasMonitors && !_isCurrentMonitored)
         {
             _isCurrentMonitored = true;
-            var nowMs = _server.Clock.NowMs;
+            var nowMs = _server.Clock.UnixNowMs;
             _server.PubSub.FeedMonitors(
                 MonitorLine.Create(request, nowMs, connection.Database, connection.RemoteAddress));
         }

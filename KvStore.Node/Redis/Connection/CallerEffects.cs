@@ -36,9 +36,10 @@ internal sealed class CallerEffects(PubSubBroker broker) : ISideEffects
         }
 
         _monitorLines ??= new ArrayBufferWriter<byte>();
-        var line = MonitorLine.Create(request, txn.StartTimeMs, txn.Database, "lua");
+        var timeMs = txn.UnixStartTimeMs;
+        var line = MonitorLine.Create(request, timeMs, txn.Database, "lua");
         _isTruncated = _monitorLines.WrittenCount + line.Length > MaxMonitorBytes;
-        _monitorLines.Write(_isTruncated ? MonitorLine.CreateEllipsis(txn.StartTimeMs, txn.Database, "lua") : line);
+        _monitorLines.Write(_isTruncated ? MonitorLine.CreateEllipsis(timeMs, txn.Database, "lua") : line);
         txn.Budget.Steps += line.Length / MonitorBytesPerStep;
     }
 

@@ -49,7 +49,7 @@ internal sealed class SlowLog(ClusterTime clock, TimeProvider time)
         }
 
         var id = Interlocked.Increment(ref _lastId);
-        var unixSeconds = clock.NowMs / 1_000;
+        var unixSeconds = clock.UnixNowMs / 1_000;
         var microseconds = (long)time.GetElapsedTime(0, ticks).TotalMicroseconds;
         var name = clientName[..Math.Min(clientName.Length, MaxArgumentBytes)];
         _entries.Enqueue(new Reply[] { id, unixSeconds, microseconds, arguments, clientAddress, name });

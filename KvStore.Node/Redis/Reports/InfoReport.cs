@@ -221,7 +221,7 @@ internal sealed class InfoReport(
         "loading:0",
         "rdb_changes_since_last_save:0",
         "rdb_bgsave_in_progress:0",
-        $"rdb_last_save_time:{server.Clock.NowMs / 1000}",
+        $"rdb_last_save_time:{server.Clock.UnixNowMs / 1000}",
         "rdb_last_bgsave_status:ok",
         "aof_enabled:1",
         "aof_rewrite_in_progress:0",

@@ -37,6 +37,13 @@ internal sealed class LeaderReads(long term, INodeThreads threads)
         set => Volatile.Write(ref _safeTimeMs, value);
     }
 
+    /// <summary>Whether the previous leader's lease is over, and the clock has caught up. The loop sets it.</summary>
+    public bool HasOutwaitedPreviousLease
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
     /// <summary>Whether the term has ended.</summary>
     public bool IsDeposed => _isDeposed;
 

@@ -23,6 +23,9 @@ internal sealed class ReadCoordinator(
     /// <remarks>The simulation checks this after every commit. A read would renew the lease that it looks at.</remarks>
     public bool HasLease => _leaderReads?.HasLease(clock.Elapsed) == true;
 
+    /// <summary>Whether a read that began now would be <see cref="ReadTicket.IsEarly"/>. Thread-safe.</summary>
+    public bool IsEarly => _leaderReads is { IsDeposed: false, HasOutwaitedPreviousLease: false };
+
     /// <summary>Starts a read of the visible state. Call it before the read looks at any key. Thread-safe.</summary>
     public ReadTicket BeginRead() => new(_leaderReads, clock);
 
@@ -57,6 +60,10 @@ internal sealed class ReadCoordinator(
                 break;
         }
     }
+
+    /// <summary>Calls <paramref name="complete"/> once it is no longer early, or the node stops.</summary>
+    public void OutwaitPreviousLease(Action<ReadOutcome> complete) =>
+        pending.Add(() => IsEarly ? null : ReadOutcome.Ready, deadline: TimeSpan.MaxValue, complete);
 
     /// <summary>Calls <paramref name="complete"/> once a condition is true or a timeout has elapsed.</summary>
     /// <param name="condition">Evaluated after each iteration.</param>
@@ -121,6 +128,7 @@ internal sealed class ReadCoordinator(
         }
 
         reads.Publish(raft.CommitIndex, raft.LeaseExpiresAt, raft.LeaseDuration);
+        reads.HasOutwaitedPreviousLease = !raft.IsPreviousLeaseActive;
         _leaderReads = reads;
     }
 }

@@ -57,10 +57,9 @@ namespace KvStore.Node.Replication;
 /// what it has read is committed and visible.
 /// </para>
 /// <para>
-/// <b>After a failover</b> the old leader may serve reads until its lease ends, so <see cref="WriteAdmission"/> holds
-/// a write that has found something alive which expires before then. The new leader continues the cluster time, but can
-/// be behind by the delay of a message, which extends TTLs by as much (Rule 15 in docs/replication.md). If it takes
-/// over in less than that delay, it can find a key alive that its predecessor has just reported as expired.
+/// <b>After a failover</b> the old leader may serve reads until its lease ends. The new leader's time can be behind by
+/// the delay of a message, and catches up only then (Rule 15 in docs/replication.md). A read that ran earlier could
+/// find a key alive that the old leader has reported as expired, so it waits, as all writes do.
 /// </para>
 /// </remarks>
 /// <param name="post">Runs an action on the replication loop.</param>
@@ -179,6 +178,7 @@ internal sealed class ReadExecutor(
         var safeTimeMs = ticket.SafeTimeMs;
         return txn.IsConsistent
             && !ticket.IsOutdated
+            && !(ticket.IsEarly && (txn.HasRead || time.LastReadUs > 0))
             && time.LatestExpiryMs <= safeTimeMs
             && (safeTimeMs == long.MaxValue
                 || time.NextExpiryMs == long.MaxValue
@@ -218,6 +218,19 @@ internal sealed class ReadExecutor(
         }
     }));
 
+    private void OutwaitPreviousLease(Read read, ExecutionMode mode) =>
+        post(() => coordinator.OutwaitPreviousLease(outcome =>
+        {
+            if (outcome == ReadOutcome.Ready)
+            {
+                Continue(read, mode == ExecutionMode.Inline ? ExecutionMode.ThreadPool : mode);
+            }
+            else
+            {
+                read.OnFinished(new FinishedRead(outcome, Ticket: default, Transaction: null));
+            }
+        }));
+
     // A truncation after the wait may have removed the session's position from the log.
     private bool HasLostSession(Read read) =>
         read.SessionGeneration is { } generation && generation != state.Visible.Generation;
@@ -228,6 +241,10 @@ internal sealed class ReadExecutor(
         {
             var usesLease = read.Consistency == ReadConsistency.Lease;
             AwaitIndex(read, usesLease ? ReadIndexKind.Lease : ReadIndexKind.Quorum, mode);
+        }
+        else if (coordinator.IsEarly && read.IsConfirmedHere)
+        {
+            OutwaitPreviousLease(read, mode);
         }
         else if (mode == ExecutionMode.Inline && state.IsIndexing)
         {
@@ -283,7 +300,8 @@ internal sealed class ReadExecutor(
     {
         // A read stores no time, so the one that it has used never becomes too old.
         var ticket = coordinator.BeginRead();
-        if (txn.Validate(clock.NowMs, toleranceMs: long.MaxValue)
+        if (!ticket.IsEarly
+            && txn.Validate(clock.NowMs, toleranceMs: long.MaxValue)
             && txn.Clock.LatestExpiryMs <= GetSafeTimeMs(ticket))
         {
             Confirm(read, ticket, txn);
@@ -312,6 +330,13 @@ internal sealed class ReadExecutor(
         }
 
         var ticket = coordinator.BeginRead();
+        if (ticket.IsEarly && read.IsConfirmedHere)
+        {
+            runner.Release(mode);
+            OutwaitPreviousLease(read, mode);
+            return;
+        }
+
         var readsLogTail = read.Consistency == ReadConsistency.Linearizable
             || (read.Consistency == ReadConsistency.Lease && ticket.IsLeader);
 
@@ -449,6 +474,10 @@ internal sealed class ReadExecutor(
 
         /// <summary>Whether every run is under a <see cref="ReadIndex"/>, whichever role the node has then.</summary>
         public bool UsesIndex { get; init; }
+
+        /// <summary>Whether this node, if it leads, vouches for the read being linearizable.</summary>
+        public bool IsConfirmedHere =>
+            !UsesIndex && Consistency is ReadConsistency.Lease or ReadConsistency.Linearizable;
 
         public ReadIndex? Index { get; set; }
 

@@ -45,7 +45,7 @@ internal sealed record ReadIndexResponse(long Id) : Message
     /// <summary>Whether the leader has no quorum, or is not replicating to the follower.</summary>
     public bool IsRefused { get; init; }
 
-    /// <summary>The cluster time, in Unix microseconds.</summary>
+    /// <summary>The cluster time, in microseconds.</summary>
     public long TimeUs { get; init; }
 
     /// <summary>The leader's last index at that time.</summary>

@@ -137,6 +137,18 @@ internal sealed class ReadIndexServer(
         }
 
         var ticket = coordinator.BeginRead();
+        if (ticket.IsEarly)
+        {
+            coordinator.OutwaitPreviousLease(outcome =>
+            {
+                if (outcome == ReadOutcome.Ready)
+                {
+                    Confirm(request, respond);
+                }
+            });
+            return;
+        }
+
         var nowMs = ticket.NowUs / 1_000;
         var provesAllExpiries = !scheduler.IsBackdating
             || (request.Kind == ReadIndexKind.SafeTime && scheduler.TryPushWriteTime(nowMs));

@@ -20,6 +20,7 @@ internal readonly struct ReadTicket
     /// <param name="reads">The node's current or most recent term as leader; null on any other follower.</param>
     public ReadTicket(LeaderReads? reads, ClusterTime clock)
     {
+        IsEarly = reads is { IsDeposed: false, HasOutwaitedPreviousLease: false }; // Before the clock is read.
         var now = clock.Elapsed;
         _reads = reads;
         NowUs = clock.ToClusterTimeUs(now);
@@ -54,7 +55,10 @@ internal readonly struct ReadTicket
     public bool IsOutdated => Index is not null
         && (!Index.IsCurrent || (_logEnd.WriteTimeMs == 0 && _logEnd.WriteIndex > Index.Leader.LastIndex));
 
-    /// <summary>The cluster time at the start, in microseconds since the Unix epoch.</summary>
+    /// <summary>Whether the node was a new leader whose time may have been behind its predecessor's.</summary>
+    public bool IsEarly { get; }
+
+    /// <summary>The cluster time at the start, in microseconds.</summary>
     public long NowUs { get; }
 
     /// <summary>The time up to which expiries are certain; the maximum value for a follower's local read.</summary>

@@ -59,7 +59,7 @@ internal sealed class FailoverRecorder(string nodeId, RaftStatus raft, ClusterTi
                 _finished = info with { TraceId = RecordTrace?.Invoke(info) };
             }
         }
-        else if (raft.PreviousLeaseExpiresAt is null)
+        else if (!raft.IsPreviousLeaseActive)
         {
             failover.LeaseEndedAt ??= raft.Now;
             failover.CommittedAt ??= raft.IsCaughtUp ? clock.Elapsed : null;

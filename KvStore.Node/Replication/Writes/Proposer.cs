@@ -37,7 +37,7 @@ internal sealed class Proposer(
     private static readonly TimeSpan MaxTimePerIteration = TimeSpan.FromMilliseconds(100);
 
     private long _lastClockReadUs; // The latest result of TIME in a write that has been admitted.
-    private long _previousLeaseEndMs; // In cluster time. It is kept after the lease has ended.
+    private long _leaderTerm; // The last in which this node has proposed as the leader.
 
     /// <summary>Whether <see cref="ProposePending"/> has a command or a fragment to process.</summary>
     public bool HasPending => scheduler.HasPending(CanTakeWaiting, CanRetryBlocked)
@@ -67,9 +67,11 @@ internal sealed class Proposer(
             commands.UnblockAll();
         }
 
-        if (raft.PreviousLeaseExpiresAt is { } leaseEnd)
+        if (raft.Role == Role.Leader && raft.Term != _leaderTerm)
         {
-            _previousLeaseEndMs = clock.ToClusterTimeMs(leaseEnd);
+            // A command that has read TIME before now may have been behind the previous leader.
+            _leaderTerm = raft.Term;
+            _lastClockReadUs = clock.NowUs - 1;
         }
 
         admission.BeginIteration();
@@ -237,11 +239,9 @@ internal sealed class Proposer(
         if (command.Mode == ExecutionMode.Exclusive)
         {
             // The command is backdated: it is validated as of the start of its run, and not as of now. It must not
-            // precede a read that may have reported an expiry, however. This leader's reads have raised
-            // MinWriteTimeMs, and the previous leader's can have run until its lease ended.
+            // precede a read that may have reported an expiry, however, and such reads have raised MinWriteTimeMs.
             command.EndExclusive(isTimedOut: false);
-            var minWriteTimeMs = Math.Max(_previousLeaseEndMs, scheduler.MinWriteTimeMs);
-            nowMs = Math.Clamp(minWriteTimeMs, txn.StartTimeMs, Math.Max(nowMs, txn.StartTimeMs));
+            nowMs = Math.Clamp(scheduler.MinWriteTimeMs, txn.StartTimeMs, Math.Max(nowMs, txn.StartTimeMs));
         }
 
         // TIME increases in the order of the log, so that scripts can derive unique, ordered IDs from it.

@@ -65,10 +65,15 @@ internal sealed class WriteAdmission(
         GetEarlier(GetEarlier(_pacer.NextTimer, evictor.NextRoundAt), IsHoldingForSpace ? _recheckAt : null);
 
     /// <summary>Whether held writes or eviction need an iteration now.</summary>
-    public bool IsDue => (scheduler.IsHolding(WaitReason.PreviousLease) && !MustOutwaitPreviousLease)
-        || (NextTimer is { } timer && (clock.Elapsed >= timer || !CanAcceptWrites));
+    public bool IsDue => NextTimer is { } timer && (clock.Elapsed >= timer || !CanAcceptWrites);
 
-    private bool MustOutwaitPreviousLease => raft.PreviousLeaseExpiresAt is not null && CanAcceptWrites;
+    /// <summary>Whether commands wait because the previous leader may still be serving reads.</summary>
+    /// <remarks>
+    /// It may yet tell a client that a key has expired. Suppose that its lease ends at 1400, and a lock expires at
+    /// 1000. It would never learn of a renewal that this leader logged at 900, and report the lock as free at 1100.
+    /// Nothing can be committed meanwhile anyway, and this leader's clock may have to catch up when the lease ends.
+    /// </remarks>
+    public bool MustOutwaitPreviousLease => raft.IsPreviousLeaseActive && CanAcceptWrites;
 
     // Measurements leave out a large write's data until its last entry, so until then it has a claim to its space.
     private int ClaimedBytes => largeWrites.Run?.TotalBytes ?? 0;
@@ -89,21 +94,15 @@ internal sealed class WriteAdmission(
             return WaitReason.LeadershipTransfer;
         }
 
-        return _quota.IsAwaitingReports ? WaitReason.HeadroomReports
+        return MustOutwaitPreviousLease ? WaitReason.PreviousLease
+            : _quota.IsAwaitingReports ? WaitReason.HeadroomReports
             : isCollecting && !HasStrandedClients ? WaitReason.GroupCommit
             : WaitReason.None;
     }
 
     /// <summary>Releases the writes whose wait has ended with the passing of time.</summary>
-    public void BeginIteration()
-    {
-        if (!MustOutwaitPreviousLease)
-        {
-            scheduler.Release(WaitReason.PreviousLease);
-        }
-
+    public void BeginIteration() =>
         _pacer.BeginIteration(isBulkLoad: store.State.BulkLoad != BulkLoad.None && CanAcceptWrites, clock.Elapsed);
-    }
 
     /// <summary>Lets a measurement take the place of a large write's claim, if its run has just finished.</summary>
     public void OnRunContinued() => _quota.MeasureAfterLargeWrite(clock.Elapsed);
@@ -144,16 +143,6 @@ internal sealed class WriteAdmission(
     public Verdict Admit(PendingCommand command)
     {
         var txn = command.Transaction;
-
-        // The previous leader may yet tell a client that a key has expired, which this write has found alive. Suppose
-        // that its lease ends at 1400, and a lock expires at 1000. It never learns of a renewal that this leader logs
-        // at 900, and reports the lock as free at 1100. So the renewal waits until 1400, and then finds no lock either.
-        if (MustOutwaitPreviousLease
-            && txn?.Clock.NextExpiryMs <= clock.ToClusterTimeMs(raft.PreviousLeaseExpiresAt!.Value))
-        {
-            return Hold(command, WaitReason.PreviousLease);
-        }
-
         if (txn is not null && command.Relayed?.StartWaitingForProxy() == true)
         {
             return Hold(command, WaitReason.Proxy);

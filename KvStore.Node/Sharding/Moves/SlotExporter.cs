@@ -84,7 +84,8 @@ internal sealed class SlotExporter(MoveContext context)
         {
             case (Outcome.Owned, MovePhase.HandedOver):
                 // If the clocks nearly agree, no restore to a time finds the deletion here without the ownership there.
-                var untilMs = Math.Min(response.TimeMs, context.Replica.NowMs + context.MaxClockSkewMs);
+                var targetTimeMs = context.Replica.Clock.Steps.ToClusterMs(response.TimeMs + response.UnixOffsetMs);
+                var untilMs = Math.Min(targetTimeMs, context.Replica.NowMs + context.MaxClockSkewMs);
                 await context.WaitForClockAsync(untilMs, cancellationToken);
                 await context.ReplaceAsync(move, move with { Phase = MovePhase.Deleting });
                 break;

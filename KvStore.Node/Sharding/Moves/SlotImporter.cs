@@ -193,7 +193,7 @@ internal sealed class SlotImporter(MoveContext context)
         return Math.Min(response.TimeMs + move.TimeShiftMs, latestMs + context.MaxClockSkewMs);
     }
 
-    // Clocks that nearly agree get no shift, so that absolute expiry times stay as the clients have set them.
+    // If the shards nearly agree on the Unix time, absolute expiry times stay exactly as the clients have set them.
     private async Task<SlotMap> MeasureTimeShiftAsync(SlotMap map, CancellationToken cancellationToken)
     {
         var probe = await ProbeAsync(map, cancellationToken);
@@ -202,7 +202,8 @@ internal sealed class SlotImporter(MoveContext context)
             return map;
         }
 
-        var shiftMs = probe.AgreesWith(shiftMs: 0, context.MaxClockSkewMs / 2) ? 0 : probe.MaxShiftMs;
+        var unixShiftMs = probe.Response.UnixOffsetMs - context.Replica.Clock.Steps.OffsetMs;
+        var shiftMs = probe.AgreesWith(unixShiftMs, context.MaxClockSkewMs / 2) ? unixShiftMs : probe.MaxShiftMs;
         return await context.ReplaceAsync(map.Move!, map.Move! with { TimeShiftMs = shiftMs });
     }
 

@@ -96,6 +96,7 @@ internal sealed class SlotMover(MoveContext context)
         response.Format = context.Replica.Store.State.LogTail.Format;
         response.Term = context.Replica.Status.Term;
         response.TimeMs = context.Replica.NowMs;
+        response.UnixOffsetMs = context.Replica.Clock.Steps.OffsetMs;
         return response;
     }
 

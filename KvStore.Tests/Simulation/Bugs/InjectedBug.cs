@@ -90,7 +90,7 @@ public enum InjectedBug
     NoLogFetch,
 
     /// <summary>The local wall clock is used as the cluster time.</summary>
-    [Mutation("if ([[BUG || ]]!IsSynchronized) { SetTime(Math.Max(wallClockMs, minTimeMs)")]
+    [Mutation("if ([[BUG || ]]!IsSynchronized) { SetTime(Math.Max(wallClockMs -")]
     WallClockIsClusterTime,
 
     /// <summary>An entry is reported as committed as soon as it is on the leader's disk.</summary>
@@ -177,8 +177,24 @@ public enum InjectedBug
     FieldExpiryNotValidated,
 
     /// <summary>A new leader renews a key that its predecessor, who still has a lease, may find expired.</summary>
-    [Mutation("if ([[!BUG && ]]MustOutwaitPreviousLease && txn")]
+    [Mutation("MustOutwaitPreviousLease => [[!BUG && ]]raft")]
     RenewalIgnoresPreviousLease,
+
+    /// <summary>A new leader keeps its own time, although its predecessor has shown a later one.</summary>
+    [Mutation("if ([[!BUG && ]]timeMs > GetTimeMs(now))")]
+    NewLeaderStaysBehind,
+
+    /// <summary>A new leader runs a read before its time has caught up with its predecessor's.</summary>
+    [Mutation("reads.HasOutwaitedPreviousLease = [[BUG || ]]!raft")]
+    ReadIgnoresPreviousLease,
+
+    /// <summary>A step of any one wall clock moves the Unix time.</summary>
+    [Mutation("return [[BUG ? errorsMs.MaxBy(Math.Abs) : ]]Math.Clamp(0, errorsMs")]
+    OneWallClockSetsUnixTime,
+
+    /// <summary>After a restart of all nodes, the cluster time makes the steps of the wall clocks after all.</summary>
+    [Mutation("reading.TimeMs)) - [[(BUG ? 0 : ]]UnixOffsetMs[[)]];")]
+    RestartIgnoresSteps,
 
     /// <summary>A command is logged although an earlier entry has read the same or a later <c>TIME</c>.</summary>
     [Mutation("var isTimeInOrder = [[BUG || ]]txn.Clock.LastReadUs == 0")]
@@ -392,7 +408,7 @@ public enum InjectedBug
     RebuiltNodeStaysUnhealthy,
 
     /// <summary>A snapshot transfer that has lost a chunk resumes only after two minutes.</summary>
-    [Mutation("snapshot.LastChunkSentAt > [[(BUG ? 30 : 1) * ]]GetStallTimeout(peer, snapshot)")]
+    [Mutation("snapshot.LastChunkSentAt > [[(BUG ? 30 : 1) * ]]RaftState.ResponseTimeout")]
     StalledSnapshotResumesLate,
 
     /// <summary>A database with a policy of its own evicts from database 0 too.</summary>

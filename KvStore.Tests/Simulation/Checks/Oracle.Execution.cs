@@ -5,15 +5,9 @@ namespace KvStore.Tests.Simulation;
 // Checks what concerns several commands, or several keys of one: their order, their atomicity and their times.
 internal sealed partial class Oracle
 {
-    private readonly HashSet<(string Key, LockExpiry Expiry, long Term)> _renewed = [];
-    private readonly HashSet<(string Key, LockExpiry Expiry, long Term)> _foundExpired = [];
+    private readonly HashSet<(string Key, LockExpiry Expiry, long Timeline)> _renewed = [];
+    private readonly HashSet<(string Key, LockExpiry Expiry, long Timeline)> _foundExpired = [];
     private readonly List<(LogPosition Position, long TimeUs)> _clockReads = [];
-
-    /// <summary>
-    /// Whether all leaders have the same cluster time, so that they must agree on what has expired. In general a new
-    /// leader's time can be behind by the delay of a message.
-    /// </summary>
-    public bool AssumesEqualClocks { get; set; }
 
     /// <summary>Checks that the commands of one connection have taken effect in the order of their requests.</summary>
     /// <param name="results">The results so far, in that order.</param>
@@ -164,7 +158,7 @@ internal sealed partial class Oracle
     public void OnRenewed(string key, LockExpiry expiry, long term)
     {
         world.Count($"{key} renewed");
-        _renewed.Add((key, expiry, AssumesEqualClocks ? 0 : term));
+        _renewed.Add((key, expiry, GetTimeline(term)));
         CheckNotRevived(key, expiry, term);
     }
 
@@ -172,13 +166,13 @@ internal sealed partial class Oracle
     public void OnFoundExpired(string key, LockExpiry expiry, long term)
     {
         world.Count($"{key} found expired");
-        _foundExpired.Add((key, expiry, AssumesEqualClocks ? 0 : term));
+        _foundExpired.Add((key, expiry, GetTimeline(term)));
         CheckNotRevived(key, expiry, term);
     }
 
     private void CheckNotRevived(string key, LockExpiry expiry, long term)
     {
-        var life = (key, expiry, AssumesEqualClocks ? 0 : term);
+        var life = (key, expiry, GetTimeline(term));
         if (_renewed.Contains(life) && _foundExpired.Contains(life))
         {
             Fail($"Linearizability: one client has found {key} expired at {expiry.Ms}, and another has renewed it.");

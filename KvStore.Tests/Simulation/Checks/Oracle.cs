@@ -12,9 +12,6 @@ namespace KvStore.Tests.Simulation;
 /// </summary>
 internal sealed partial class Oracle(World world)
 {
-    // The pre-vote response from which a new leader learns the cluster time can be delayed for almost this long.
-    private const long MaxClockErrorMs = 4_500;
-
     private readonly Dictionary<LogPosition, DurableEntry> _entries = []; // Every entry that was ever on a disk.
     private readonly Dictionary<LogPosition, HashSet<string>> _holders = []; // The machines that ever persisted it.
     private readonly Dictionary<Machine, List<long>> _durableTerms = []; // The terms on each disk, by index.
@@ -23,7 +20,6 @@ internal sealed partial class Oracle(World world)
     private readonly List<long> _committedInTerms = [0]; // The term in which each entry was committed, by index.
     private readonly Dictionary<Machine, (int Incarnation, long CommitIndex)> _lastChecked = [];
     private readonly Dictionary<ReadOnlyMemory<byte>, EntryBatch> _decodedLogRows = new(KeyComparer.Instance);
-    private long _inheritedLagMs;
     private long _restoredIndex;
     private ExpectedState _initialState = ExpectedState.Empty; // At the restored index.
 
@@ -333,37 +329,6 @@ internal sealed partial class Oracle(World world)
                 + $"lacks the committed entry {committed}.");
         }
     }
-
-    // At most one wall clock is wrong at a time, so the cluster time must be close to the true time. A follower may be
-    // further behind, after a delayed message and until the next one arrives. The cluster time advances with the
-    // leader's monotonic clock, so it inherits that clock's drift.
-    private void CheckClock(Machine machine)
-    {
-        var errorMs = machine.Replica!.NowMs - world.Time.NowMs;
-        if (Math.Abs(errorMs) <= MaxClockErrorMs)
-        {
-            return;
-        }
-
-        var maxErrorMs = MaxClockErrorMs + world.Machines.Sum(other => other.TotalDriftError.TotalMilliseconds);
-        if (machine.IsLeader && errorMs < -maxErrorMs - _inheritedLagMs)
-        {
-            _inheritedLagMs = Math.Max(_inheritedLagMs, GetLagOfBestFollowerClockMs());
-        }
-
-        var maxAhead = world.Machines.Max(other => other.TimeAheadOnDisk) + machine.RemainingSyncTime;
-        var isWrong = errorMs > maxErrorMs + maxAhead.TotalMilliseconds
-            || (machine.IsLeader && errorMs < -maxErrorMs - _inheritedLagMs);
-        if (isWrong && machine.Replica.Raft.State.Clock.IsSynchronized && _restoredIndex == 0)
-        {
-            Fail($"Expiration Accuracy: the cluster time on {machine.Name} is off by {errorMs} ms.");
-        }
-    }
-
-    // If every node that knows the cluster time has received it late, a new leader inherits that delay (Rule 15).
-    private long GetLagOfBestFollowerClockMs() => world.Members
-        .Where(machine => machine is { IsLeader: false, Replica.Raft.State.Clock.IsSynchronized: true })
-        .Min(machine => (long?)(world.Time.NowMs - machine.Replica!.NowMs)) ?? 0;
 
     private ExpectedState GetState(LogPosition position) =>
         position.Index <= _restoredIndex ? _initialState : _entries[position].State;

@@ -47,6 +47,31 @@ internal static class ClockFaults
         return $"the wall clock of {fault.Victim.Name} jumps by {seconds} s";
     }
 
+    // As after a laptop's sleep, or when a time server is corrected. The machines that miss a step make it later.
+    public static string KeepStepping(FaultContext fault)
+    {
+        var world = fault.World;
+        var step = TimeSpan.Zero;
+        ScheduleStep();
+        return "the wall clocks keep making steps";
+
+        void ScheduleStep() => world.Time.Schedule(fault.PickDuration(), () =>
+        {
+            world.Machines.ForEach(machine => machine.WallClockStep = step);
+            if (world.AreFaultsOver)
+            {
+                return;
+            }
+
+            step += TimeSpan.FromSeconds(fault.Random.Pick(2, -2, 60, -60, 8 * 3_600, -2 * 3_600));
+            var count = fault.Random.OneIn(2) ? world.Machines.Count : (world.Machines.Count / 2) + 1;
+            var stepping = world.Machines.OrderBy(_ => fault.Random.Next()).Take(count).ToList();
+            stepping.ForEach(machine => machine.WallClockStep = step);
+            world.Trace($"The wall clocks of {string.Join(", ", stepping.Select(m => m.Name))} step to {step}");
+            ScheduleStep();
+        });
+    }
+
     // The worst case for a lease is that its holder's clock is slow and all others are fast.
     public static string Drift(FaultContext fault)
     {

@@ -59,6 +59,9 @@ internal enum Fault
     /// <summary>A wall clock jumps, or is corrected.</summary>
     ClockJump,
 
+    /// <summary>Again and again, the wall clocks of a majority or of all nodes make a step.</summary>
+    ClockSteps,
+
     /// <summary>The monotonic clocks drift by as much as leases allow.</summary>
     ClockDrift,
 

@@ -33,6 +33,7 @@ internal sealed class FaultInjector(World world)
         new(Fault.MessageLoss, FaultKind.Continuous, NetworkFaults.LoseMessages),
         new(Fault.MessageDuplication, FaultKind.Continuous, NetworkFaults.DuplicateMessages),
         new(Fault.InterruptedSnapshots, FaultKind.Continuous, MachineFaults.InterruptSnapshotTransfers),
+        new(Fault.ClockSteps, FaultKind.Continuous, ClockFaults.KeepStepping),
     ];
 
     private readonly List<FaultContext> _contexts = [];

@@ -89,6 +89,17 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     /// <inheritdoc cref="MachineTime.WallClockSkew"/>
     public TimeSpan WallClockSkew { get => _time.WallClockSkew; set => _time.WallClockSkew = value; }
 
+    /// <inheritdoc cref="MachineTime.WallClockStep"/>
+    public TimeSpan WallClockStep
+    {
+        get => _time.WallClockStep;
+        set
+        {
+            _time.WallClockStep = value;
+            world.HasClockSteps |= value != TimeSpan.Zero;
+        }
+    }
+
     /// <inheritdoc cref="MachineTime.Drift"/>
     /// <remarks>
     /// The loop has already read the clock at the end of an fsync in progress. Slowing the clock before then would make
@@ -297,6 +308,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
 
         var id = new object();
         var start = world.Oracle.CaptureLeaderTime();
+        var reported = world.Oracle.ReportedTime;
         _pendingReads.Add(id);
         if (usesIndex)
         {
@@ -339,7 +351,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
 
             if (ticket.Index is { } readIndex)
             {
-                ConfirmUnderIndex(readIndex, ticket.GetDependency(txn!), txn!.StartTimeMs);
+                ConfirmUnderIndex(readIndex, ticket.GetDependency(txn!), txn!.Clock);
                 return;
             }
 
@@ -349,12 +361,23 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
             {
                 if (confirmation.Result == ReadOutcome.Ready)
                 {
-                    world.Time.Schedule(TimeSpan.Zero, () => onResult(ticket.LeaderTerm));
+                    world.Time.Schedule(TimeSpan.Zero, Respond);
                 }
             });
+
+            void Respond()
+            {
+                if (consistency is ReadConsistency.Lease or ReadConsistency.Linearizable
+                    && ticket.LeaderTerm is { } term)
+                {
+                    world.Oracle.OnTimeRead(this, reported, term, txn!.StartTimeMs, reportedMs: txn.StartTimeMs);
+                }
+
+                onResult(ticket.LeaderTerm);
+            }
         }
 
-        void ConfirmUnderIndex(ReadIndex readIndex, LogPosition position, long readAtMs)
+        void ConfirmUnderIndex(ReadIndex readIndex, LogPosition position, TransactionClock clock)
         {
             if (consistency != ReadConsistency.Lease || readIndex.IsCommitted(position))
             {
@@ -376,7 +399,8 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
             void Respond() => world.Time.Schedule(TimeSpan.Zero, () =>
             {
                 world.Count($"{consistency} read under an index");
-                world.Oracle.CheckReadUnderIndex(this, start, (readIndex.Leader.Term, readAtMs), position);
+                world.Oracle.CheckReadUnderIndex(this, start, (readIndex.Leader.Term, clock.StartMs), position);
+                world.Oracle.OnTimeRead(this, reported, readIndex.Leader.Term, clock.StartMs, clock.LatestExpiryMs);
                 onResult(readIndex.Leader.Term);
             });
         }
@@ -558,6 +582,11 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         {
             var fields = (IReadOnlyList<KeyValuePair<string, object?>>)state!;
             world.GetMachine($"{fields.Single(field => field.Key == "PeerId").Value}")._grantTerm = Replica!.Raft.Term;
+        }
+
+        if (eventId.Name == nameof(RaftEvent.ClusterTimeInitialized))
+        {
+            world.Oracle.OnClusterTimeInitialized(this);
         }
 
         if (eventId.Name == nameof(RaftEvent.RebuildDeclined))

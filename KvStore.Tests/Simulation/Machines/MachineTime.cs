@@ -29,8 +29,11 @@ internal sealed class MachineTime(VirtualTime time) : TimeProvider
     /// </summary>
     public TimeSpan SyncDelay { get; set; }
 
-    /// <summary>The wall clock minus the true time.</summary>
+    /// <summary>The error of this machine's wall clock alone.</summary>
     public TimeSpan WallClockSkew { get; set; }
+
+    /// <summary>The sum of the steps that the wall clock has made along with a majority.</summary>
+    public TimeSpan WallClockStep { get; set; }
 
     /// <inheritdoc />
     public override long TimestampFrequency => time.TimestampFrequency;
@@ -45,5 +48,5 @@ internal sealed class MachineTime(VirtualTime time) : TimeProvider
         time.GetTimestamp() + _earlierGain.Ticks + CurrentGain.Ticks + SyncDelayTicks;
 
     /// <inheritdoc />
-    public override DateTimeOffset GetUtcNow() => time.GetUtcNow() + WallClockSkew + SyncDelay;
+    public override DateTimeOffset GetUtcNow() => time.GetUtcNow() + WallClockStep + WallClockSkew + SyncDelay;
 }

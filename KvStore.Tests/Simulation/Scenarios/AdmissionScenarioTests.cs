@@ -1,9 +1,12 @@
 using System.Runtime.CompilerServices;
 using System.Text;
+using Google.Protobuf;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Execution;
 using KvStore.Node.Replication;
 using KvStore.Node.Runtime;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Tests.Simulation;
 
@@ -16,16 +19,10 @@ public sealed class AdmissionScenarioTests
     private Machine Leader => _cluster.World.Leader!;
 
     [Fact]
-    public void A_large_write_keeps_no_result_in_memory_while_it_waits_for_the_previous_lease()
+    public void A_large_write_keeps_no_result_in_memory_while_it_waits()
     {
-        ElectSuccessorBeforeLockExpires();
-
-        var write = Propose(txn =>
-        {
-            txn.Read("mutex"u8.ToArray());
-            txn.Put("large"u8.ToArray(), new byte[Limits.LargeBytes + 1], 0);
-        });
-        _cluster.WaitUntil(() => write.Wait.Reason == WaitReason.PreviousLease);
+        var write = ProposeHeld(txn => txn.Put("large"u8.ToArray(), new byte[Limits.LargeBytes + 1], 0));
+        _cluster.WaitUntil(() => write.Wait.Reason == WaitReason.Proxy);
 
         Assert.False(write.IsExecuted);
     }
@@ -33,20 +30,15 @@ public sealed class AdmissionScenarioTests
     [Fact]
     public void The_time_that_a_waiting_write_has_read_makes_no_other_write_run_again()
     {
-        ElectSuccessorBeforeLockExpires();
         var runCount = 0;
 
-        var waiting = Propose(txn =>
-        {
-            txn.Read("mutex"u8.ToArray());
-            txn.Put("a"u8.ToArray(), BitConverter.GetBytes(txn.Clock.ReadUs()), 0);
-        });
+        var waiting = ProposeHeld(txn => txn.Put("a"u8.ToArray(), BitConverter.GetBytes(txn.Clock.ReadUs()), 0));
         var other = Propose(txn =>
         {
             runCount++;
             txn.Put("b"u8.ToArray(), BitConverter.GetBytes(txn.Clock.ReadUs()), 0);
         });
-        _cluster.WaitUntil(() => waiting.Wait.Reason == WaitReason.PreviousLease && other.State == CommandState.Logged);
+        _cluster.WaitUntil(() => waiting.Wait.Reason == WaitReason.Proxy && other.State == CommandState.Logged);
 
         Assert.Equal(1, runCount);
     }
@@ -252,21 +244,26 @@ public sealed class AdmissionScenarioTests
         return Leader.Replica!.Quota.GetHeadroomBytes();
     }
 
-    // The old leader keeps its lease until after the lock has expired.
-    private void ElectSuccessorBeforeLockExpires()
-    {
-        Propose(txn => txn.Put("mutex"u8.ToArray(), "1"u8.ToArray(), txn.NowMs + 70));
-        _cluster.Wait(0.02);
-        _cluster.ForceCampaign("follower1");
-        _cluster.Partition("leader | follower1 follower2 follower3 follower4 follower5");
-        _cluster.WaitUntil(() => _cluster.Leader == "follower1");
-        _cluster.Wait(0.01);
-    }
+    private PendingCommand ProposeHeld(Action<Transaction> execute) =>
+        Propose(execute, new SilentProxy(Leader.Replica!.Raft.Term));
 
-    private PendingCommand Propose(Action<Transaction> execute)
+    private PendingCommand Propose(Action<Transaction> execute, IRelayedCommand? relayed = null)
     {
-        var command = new PendingCommand([], arrivedAt: 1) { Fingerprint = ++_lastId, Execute = execute };
+        var command =
+            new PendingCommand([], arrivedAt: 1) { Fingerprint = ++_lastId, Execute = execute, Relayed = relayed };
         Leader.Propose(command, _ => { });
         return command;
+    }
+
+    // It never receives the earlier replies for which its write waits.
+    private sealed class SilentProxy(long term) : IRelayedCommand
+    {
+        public ReceiptWriter Receipts { get; } = new(new RelayAttempt(SessionId: 7, Number: 1, term));
+
+        public bool StartWaitingForProxy() => true;
+
+        public ByteString CreateReceipt() => throw new InvalidOperationException("The write must wait.");
+
+        public void OnAnswered(WriteResult result) => throw new InvalidOperationException("The write must wait.");
     }
 }

@@ -68,7 +68,6 @@ internal static class ExecutionScenarios
     {
         var old = cluster.World.Leader!;
         var client = new SimulatedLockClient(cluster.World, isField: false);
-        cluster.World.Oracle.AssumesEqualClocks = true;
         client.Renew(old, ttlMs: 70);
         cluster.Wait(0.02);
         cluster.ForceCampaign("follower1");

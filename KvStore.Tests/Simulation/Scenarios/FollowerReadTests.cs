@@ -142,7 +142,7 @@ public sealed class FollowerReadTests
         cluster.WaitUntil(() => cluster.World.Counts.Get($"read index commit wait {ReadOutcome.NotLeader}") == 1);
     }
 
-    // A new leader's time can be behind that of the last write (Rule 15), so it may still renew the lock.
+    // A script that reads TIME can set its leader's clock ahead. The next leader may still renew the lock.
     [Fact]
     public void A_write_of_an_earlier_leader_does_not_set_the_time_of_a_read()
     {

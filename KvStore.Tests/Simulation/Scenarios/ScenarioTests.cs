@@ -25,7 +25,9 @@ public sealed class ScenarioTests
             empty.Restore(backup.ReadChunk());
         }
 
-        var cluster = new Scenario(restored: restored, seed: 2); // A different seed gives different IDs.
+        // A different seed gives different IDs.
+        var cluster = new Scenario(
+            restored: restored, seed: 2, prepare: world => world.Time.RunUntil(oldCluster.World.Time.Now));
         cluster.Write("leader");
         Simulation.AssertConvergence(cluster.World);
 
@@ -486,7 +488,7 @@ public sealed class ScenarioTests
         var cluster = new Scenario();
         var store = cluster.World.GetMachine("leader").Store!;
         var backdatedByMs = new List<long>();
-        cluster.World.Machines.ForEach(machine => machine.WallClockSkew = TimeSpan.FromHours(-1));
+        cluster.World.Machines.ForEach(machine => machine.WallClockStep = TimeSpan.FromMilliseconds(-400));
         cluster.World.Machines.ForEach(machine => machine.SyncTime = TimeSpan.FromMilliseconds(3));
         for (var id = 1UL; id < 4_000; id++)
         {

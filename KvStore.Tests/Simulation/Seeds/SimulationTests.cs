@@ -112,9 +112,8 @@ public sealed class SimulationTests(ITestOutputHelper output)
         nameof(RaftEvent.LeadershipTransferStarted),
         nameof(RaftEvent.LogFetchStarted),
         nameof(RaftEvent.ClusterTimeInitialized),
-
-        // While a release has only one format there is nothing to upgrade to, and FormatTests invents a second one.
-        .. FormatVersions.Oldest < FormatVersions.Latest ? [nameof(RaftEvent.FormatUpgraded)] : Array.Empty<string>(),
+        "WallClocksStepped",
+        nameof(RaftEvent.FormatUpgraded),
     ];
 
     // The seeds are fixed, so that a rare schedule cannot fail an unrelated change. .ci/nightly explores new seeds.

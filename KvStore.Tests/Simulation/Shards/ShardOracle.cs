@@ -19,6 +19,7 @@ internal sealed class ShardOracle
 
     // How far the cluster time of each shard has been ahead of the simulated time, while the shard had a move.
     private readonly Dictionary<(World Shard, string MoveId), (long MinMs, long MaxMs)> _clockOffsets = [];
+    private readonly HashSet<(World Shard, long OffsetMs)> _unixOffsets = [];
 
     public ShardOracle(List<World> shards, long maxClockSkewMs)
     {
@@ -39,6 +40,7 @@ internal sealed class ShardOracle
         foreach (var leader in shard.Machines.Where(machine => machine.IsLeader && move is not null))
         {
             var offsetMs = leader.Replica!.NowMs - (long)shard.Time.Now.TotalMilliseconds;
+            _unixOffsets.Add((shard, leader.Replica.Clock.Steps.OffsetMs));
             var (minMs, maxMs) = _clockOffsets.GetValueOrDefault((shard, move!.Id), (offsetMs, offsetMs));
             _clockOffsets[(shard, move.Id)] = (Math.Min(minMs, offsetMs), Math.Max(maxMs, offsetMs));
         }
@@ -98,13 +100,16 @@ internal sealed class ShardOracle
         }
     }
 
-    // A measured shift is too high by the delay of a response. Clocks that may nearly agree get none.
+    // A measured shift is too high by the delay of a response. Shards that may nearly agree on the Unix
+    // time keep it instead.
     private void CheckTimeShift(World source, World target, SlotMove move)
     {
         var sourceOffset = _clockOffsets[(source, move.Id)];
         var targetOffset = _clockOffsets[(target, move.Id)];
         var delayMs = (long)ShardNetwork.RequestTimeout.TotalMilliseconds;
-        var toleranceMs = SamplingErrorMs + (move.TimeShiftMs == 0 ? _maxClockSkewMs + delayMs : 0);
+        var keepsUnixTimes = _unixOffsets.Any(
+            unix => unix.Shard == source && _unixOffsets.Contains((target, unix.OffsetMs - move.TimeShiftMs)));
+        var toleranceMs = SamplingErrorMs + (keepsUnixTimes ? _maxClockSkewMs + delayMs : 0);
         var minMs = targetOffset.MinMs - sourceOffset.MaxMs - toleranceMs;
         var maxMs = targetOffset.MaxMs - sourceOffset.MinMs + Math.Max(toleranceMs, SamplingErrorMs + delayMs);
         if (move.TimeShiftMs < minMs || move.TimeShiftMs > maxMs)

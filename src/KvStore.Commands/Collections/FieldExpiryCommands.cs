@@ -179,9 +179,7 @@ internal static class FieldExpiryCommands
             }
 
             // Field TTLs are rounded up, whereas key TTLs are rounded to the nearest unit.
-            return expiresAtMs > 0
-                ? (long)Math.Ceiling((expiresAtMs - format.GetOriginMs(txn)) / (decimal)format.UnitMs)
-                : NoExpiry;
+            return expiresAtMs > 0 ? (long)Math.Ceiling(format.Express(txn, expiresAtMs)) : NoExpiry;
         }
     }
 

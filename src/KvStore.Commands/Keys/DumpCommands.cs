@@ -61,9 +61,8 @@ internal static class DumpCommands
         CommandException.ThrowIf(!RdbPayload.HasValidChecksum(payload.Span), CommandException.BadPayload);
 
         txn.Budget.Steps += payload.Length / BytesPerStep;
-        var expiresAtMs = ttlMs == 0 || options.Has("ABSTTL")
-            ? ttlMs
-            : ExpiryFormat.Milliseconds.Parse(txn, request, 2);
+        var format = options.Has("ABSTTL") ? ExpiryFormat.UnixMilliseconds : ExpiryFormat.Milliseconds;
+        var expiresAtMs = ttlMs == 0 ? 0 : format.Parse(txn, request, 2);
         var value = Decode(txn, payload);
         if (txn.IsPast(expiresAtMs))
         {

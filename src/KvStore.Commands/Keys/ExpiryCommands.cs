@@ -70,8 +70,7 @@ internal static class ExpiryCommands
             return NoExpiry;
         }
 
-        var milliseconds = stored.ExpiresAtMs - format.GetOriginMs(txn);
-        return (long)Math.Round(milliseconds / (decimal)format.UnitMs, MidpointRounding.AwayFromZero);
+        return (long)Math.Round(format.Express(txn, stored.ExpiresAtMs), MidpointRounding.AwayFromZero);
     }
 
     /// <summary>

@@ -44,7 +44,7 @@ internal readonly record struct ExpiryFormat(long UnitMs, bool IsRelative)
         return (FromOption(request, valueIndex - 1)!.Value, valueIndex);
     }
 
-    /// <summary>Parses an argument in this format and returns the expiry in Unix milliseconds.</summary>
+    /// <summary>Parses an argument in this format and returns the expiry in cluster time.</summary>
     /// <param name="minValue">The smallest valid argument, in this format's unit.</param>
     /// <param name="maxExpiresAtMs">The latest valid expiry.</param>
     /// <exception cref="CommandException">The argument is not an integer or is out of range.</exception>
@@ -52,16 +52,17 @@ internal readonly record struct ExpiryFormat(long UnitMs, bool IsRelative)
         Transaction txn, Arguments request, int index, long minValue = 1, long maxExpiresAtMs = long.MaxValue)
     {
         var value = request.GetInteger(index);
-        var originMs = GetOriginMs(txn);
+        var originMs = IsRelative ? txn.NowMs : 0;
         if (value < minValue || value > (maxExpiresAtMs - originMs) / UnitMs)
         {
             throw new CommandException(
                 $"ERR invalid expire time in '{request.GetString(0).ToLowerInvariant()}' command");
         }
 
-        return originMs + (value * UnitMs);
+        return IsRelative ? originMs + (value * UnitMs) : txn.Catalog.Clock.ToClusterMs(value * UnitMs);
     }
 
-    /// <summary>Returns the time that this format counts from: the cluster time, or 0 for the Unix epoch.</summary>
-    public long GetOriginMs(Transaction txn) => IsRelative ? txn.NowMs : 0;
+    /// <summary>Expresses a stored expiry in this format's unit, without rounding.</summary>
+    public decimal Express(Transaction txn, long expiresAtMs) =>
+        (IsRelative ? expiresAtMs - txn.NowMs : txn.Catalog.Clock.ToUnixMs(expiresAtMs)) / (decimal)UnitMs;
 }

@@ -131,7 +131,7 @@ internal static class PendingEntryCommands
         var options = new RequestOptions(
             request, 5 + ids.Count, "JUSTID", "FORCE", "IDLE 1", "TIME 1", "RETRYCOUNT 1", "LASTID 1");
         options.ThrowIfAnyRemain(argument => $"ERR Unrecognized XCLAIM option '{argument}'");
-        var deliveryTimeMs = ParseDeliveryTime(options, nowMs);
+        var deliveryTimeMs = ParseDeliveryTime(options, nowMs, txn.Catalog.Clock);
         var retryCount = options.GetInteger("RETRYCOUNT");
         var justIds = options.Has("JUSTID");
         var lastId = options["LASTID"] is { } text ? StreamArguments.ParseId(text) : StreamId.Min;
@@ -249,12 +249,12 @@ internal static class PendingEntryCommands
     }
 
     // Of TIME and IDLE, the later option wins. The result is never in the future.
-    private static long ParseDeliveryTime(RequestOptions options, long nowMs)
+    private static long ParseDeliveryTime(RequestOptions options, long nowMs, ClockSteps clock)
     {
         var timeMs = options.GetInteger("TIME") ?? 0;
         var idleMs = options.GetInteger("IDLE") ?? 0;
         return options.ArgumentIndex("TIME") > options.ArgumentIndex("IDLE")
-            ? Math.Clamp(timeMs, 0, nowMs)
+            ? Math.Clamp(clock.ToClusterMs(timeMs), 0, nowMs)
             : nowMs - Math.Clamp(idleMs, 0, nowMs);
     }
 

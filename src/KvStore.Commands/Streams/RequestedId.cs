@@ -9,14 +9,14 @@ namespace KvStore.Commands;
 /// <param name="GeneratesSequence">Whether the sequence number is generated, as for <c>*</c> and <c>ms-*</c>.</param>
 internal readonly record struct RequestedId(StreamId MinId, bool GeneratesTime, bool GeneratesSequence)
 {
-    /// <summary>Parses the argument. A generated time is the cluster time.</summary>
+    /// <summary>Parses the argument.</summary>
     /// <exception cref="CommandException">The argument is not a valid ID.</exception>
     public static RequestedId Parse(Transaction txn, ReadOnlySpan<byte> text)
     {
         if (text is [(byte)'*'])
         {
             // Any time between the request and its reply will do, so a delay need not force re-execution.
-            var minId = new StreamId((ulong)txn.StartTimeMs, 0);
+            var minId = new StreamId((ulong)txn.UnixStartTimeMs, 0);
             return new RequestedId(minId, GeneratesTime: true, GeneratesSequence: true);
         }
 

@@ -144,6 +144,7 @@ internal static class StreamInfoCommand
 
     private static Reply DescribeInFull(RedisStream stream, ConsumerGroup group, int count)
     {
+        var clock = stream.Transaction.Catalog.Clock;
         var pending = group.Pending.Scan().Take(count).Select(item => FormatWithConsumer(item.Id, item.Entry));
         var consumers = group.Pending.CountByConsumer()
             .Select(consumer => Describe(consumer.Name, consumer.State, consumer.PendingCount));
@@ -162,16 +163,16 @@ internal static class StreamInfoCommand
             var owned = group.Pending.ScanConsumer(name).Take((int)Math.Min(count, pendingCount));
             return Reply.Map(
                 "name", name,
-                "seen-time", state.SeenTimeMs,
-                "active-time", state.ActiveTimeMs == 0 ? -1 : state.ActiveTimeMs,
+                "seen-time", clock.ToUnixMs(state.SeenTimeMs),
+                "active-time", state.ActiveTimeMs == 0 ? -1 : clock.ToUnixMs(state.ActiveTimeMs),
                 "pel-count", pendingCount,
                 "pending", Reply.Array(owned.Select(item => Format(item.Id, item.Entry))));
         }
 
-        static Reply FormatWithConsumer(StreamId id, PendingEntry entry) =>
-            new Reply[] { $"{id}", entry.Consumer.Memory, entry.DeliveryTimeMs, entry.DeliveryCount };
+        Reply FormatWithConsumer(StreamId id, PendingEntry entry) =>
+            new Reply[] { $"{id}", entry.Consumer.Memory, clock.ToUnixMs(entry.DeliveryTimeMs), entry.DeliveryCount };
 
-        static Reply Format(StreamId id, PendingEntry entry) =>
-            new Reply[] { $"{id}", entry.DeliveryTimeMs, entry.DeliveryCount };
+        Reply Format(StreamId id, PendingEntry entry) =>
+            new Reply[] { $"{id}", clock.ToUnixMs(entry.DeliveryTimeMs), entry.DeliveryCount };
     }
 }

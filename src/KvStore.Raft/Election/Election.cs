@@ -5,6 +5,7 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
 {
     private readonly Dictionary<Peer, VoteResponse> _votes = [];
     private readonly List<GrantedLease> _previousLeases = []; // Of this node and its voters, when they voted.
+    private long _leaderTimeMs; // The latest that any of them knew a leader to have reached.
     private LeaderChange _change = LeaderChange.Unknown; // The reason for the latest campaign.
     private TimeSpan _campaignDeadline;
     private TimeSpan _awaitsOutcomeUntil = TimeSpan.MinValue; // Of the campaign that has this node's vote.
@@ -112,6 +113,8 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
         {
             LeaseRemainingMs = Math.Max(leaseRemainingMs, 0),
             LeaseHolderId = state.GrantedLease.HolderId,
+            LeaseEndTimeMs = state.GrantedLease.EndTimeMs,
+            LeaderTimeMs = state.LeaderTimeMs,
         });
     }
 
@@ -128,7 +131,8 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
         if (response.IsGranted)
         {
             var expiresAt = state.Now + TimeSpan.FromMilliseconds(response.LeaseRemainingMs);
-            _previousLeases.Add(new GrantedLease(response.LeaseHolderId, expiresAt));
+            _previousLeases.Add(new GrantedLease(response.LeaseHolderId, expiresAt, response.LeaseEndTimeMs));
+            _leaderTimeMs = Math.Max(_leaderTimeMs, response.LeaderTimeMs);
         }
 
         // A node whose store is not listed answers too, but has no vote in this term or the next (Rule 11).
@@ -170,6 +174,7 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
         state.IsCandidate = false;
         state.Leader = new LeaderState(state, membership, snapshots, [.. _previousLeases], _change);
         state.Leader.Start(peerClocks, timer.OnElected(CampaignedAt));
+        state.Clock.AdvanceTo(_leaderTimeMs, state.Now);
     }
 
     /// <summary>Becomes a candidate in a new term, and requests votes once its own vote is persisted.</summary>
@@ -188,6 +193,7 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
         _votes.Clear();
         _previousLeases.Clear();
         _previousLeases.Add(state.GrantedLease);
+        _leaderTimeMs = state.LeaderTimeMs;
         state.Output.Emit(new RaftEvent.CampaignStarted(state.Term));
         var bootstrapConfig = state.LastIndex == state.BootstrapIndex ? state.Log.Configs[0].Config : null;
         foreach (var peer in state.Peers)

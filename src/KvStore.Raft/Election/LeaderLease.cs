@@ -3,7 +3,7 @@ namespace KvStore.Raft;
 /// <summary>
 /// The lease of one term's leader (Rule 17): the time during which no later leader commits an entry, so that the leader
 /// can serve linearizable reads without asking its followers. It also makes the leader wait for the leases of its
-/// predecessors.
+/// predecessors, and continue their cluster time from where those leases end (Rule 15).
 /// </summary>
 /// <param name="previousLeases">The leases that this node and its voters had granted when they voted.</param>
 internal sealed class LeaderLease(RaftState state, LeaderState leader, List<GrantedLease> previousLeases)
@@ -43,9 +43,6 @@ internal sealed class LeaderLease(RaftState state, LeaderState leader, List<Gran
     /// <summary>Whether an earlier leader may still be serving reads, so that nothing may be committed.</summary>
     public bool IsPreviousLeaseActive => previousLeases.Count > 0;
 
-    /// <inheritdoc cref="RaftStatus.PreviousLeaseExpiresAt"/>
-    public TimeSpan? PreviousExpiresAt => IsPreviousLeaseActive ? previousLeases.Max(lease => lease.ExpiresAt) : null;
-
     /// <summary>When the next previous lease expires; <see cref="TimeSpan.MaxValue"/> if there is none.</summary>
     public TimeSpan NextTimer =>
         previousLeases.Count > 0 ? previousLeases.Min(lease => lease.ExpiresAt) : TimeSpan.MaxValue;
@@ -76,13 +73,28 @@ internal sealed class LeaderLease(RaftState state, LeaderState leader, List<Gran
     /// <summary>Returns for how long a follower honours a lease, from when it has received the request.</summary>
     public static TimeSpan GetGrantDuration(TimeSpan lease) => GrantFactor * lease;
 
+    /// <summary>Returns the latest cluster time at which the leader can use the lease that it requests.</summary>
+    /// <remarks>
+    /// Its clock may slew meanwhile. That time has nevertheless passed when the grant expires, which lasts longer.
+    /// </remarks>
+    public static long GetEndTimeMs(AppendEntries request)
+    {
+        var slewMs = ClusterClock.MaxSlewRate * (request.LeaseDurationMs + RaftTimeouts.Heartbeat.TotalMilliseconds);
+        return request.ClusterTimeMs + request.LeaseDurationMs + (long)Math.Ceiling(slewMs);
+    }
+
     /// <summary>Measures the round trip, and forgets the previous leases that are over or given up.</summary>
     public void Tick()
     {
         MeasureRoundTrip();
-        if (previousLeases.Count > 0)
+        for (var i = previousLeases.Count - 1; i >= 0; i--)
         {
-            previousLeases.RemoveAll(lease => state.Now >= lease.ExpiresAt || IsGivenUp(lease));
+            var lease = previousLeases[i];
+            if ((state.Now >= lease.ExpiresAt ? lease.EndTimeMs : FindGiveUpTimeMs(lease)) is { } endTimeMs)
+            {
+                state.Clock.AdvanceTo(endTimeMs, state.Now);
+                previousLeases.RemoveAt(i);
+            }
         }
     }
 
@@ -106,9 +118,19 @@ internal sealed class LeaderLease(RaftState state, LeaderState leader, List<Gran
     }
 
     // A node gives up its lease before it responds in a later term. A leadership transfer therefore does not wait.
-    // An unknown holder is among the voters, because this node has every entry that the holder committed.
-    private bool IsGivenUp(GrantedLease lease) => lease.HolderId is { } holder
-        ? holder == state.Options.NodeId || leader.FindFollower(holder) is { HasResponded: true }
-        : Array.TrueForAll(
-            leader.Followers, static follower => follower.HasResponded || !follower.Peer.Role.IsVoting);
+    // Returns the cluster time at which the holder did so; null if it has not, or has restarted and cannot tell.
+    private long? FindGiveUpTimeMs(GrantedLease lease)
+    {
+        if (lease.HolderId is { } holder)
+        {
+            var timeMs = holder == state.Options.NodeId ? state.LedUntilMs : leader.FindFollower(holder)?.LedUntilMs;
+            return timeMs > 0 ? timeMs : null;
+        }
+
+        // An unknown holder is among the voters, because this node has every entry that the holder committed.
+        var voters = Array.FindAll(leader.Followers, static follower => follower.Peer.Role.IsVoting);
+        return Array.TrueForAll(voters, static follower => follower.HasResponded)
+            ? voters.Select(static follower => follower.LedUntilMs).DefaultIfEmpty().Max()
+            : null;
+    }
 }

@@ -90,6 +90,7 @@ internal sealed class FollowerState(
             GrantLease(message);
         }
 
+        state.LeaderTimeMs = Math.Max(state.LeaderTimeMs, message.ClusterTimeMs);
         timer.OnLeaderContact(message.HasMajority);
 
         // Before the probe or just after a process pause, the message may be too old for its time to be trusted.
@@ -165,6 +166,7 @@ internal sealed class FollowerState(
             IsApplyBehind = state.IsApplyBehind,
             LeaseRequestMs = _leaseRequestMs,
             LeaseDurationMs = (int)LeaseDuration.TotalMilliseconds,
+            LedUntilMs = state.LedUntilMs,
             Health = state.Health,
         });
         _needsResponse = false;
@@ -172,19 +174,22 @@ internal sealed class FollowerState(
     }
 
     // A grant never shortens an earlier one, on which the leader keeps counting if this one's response is lost.
-    // The request proves that the lease of any other node is over.
+    // The request proves that the lease of any other node is over, and that this leader's time is the one that counts.
     private void GrantLease(AppendEntries request)
     {
+        var earlier = state.GrantedLease;
+        var earlierEndTimeMs = _leaseRequestMs > 0 ? earlier.EndTimeMs : 0;
         _leaseRequestMs = request.LeaseRequestMs;
         LeaseDuration = TimeSpan.FromMilliseconds(request.LeaseDurationMs);
         var expiresAt = state.Now + LeaderLease.GetGrantDuration(LeaseDuration);
-        var earlier = state.GrantedLease;
         if (earlier.ExpiresAt > expiresAt && (earlier.HolderId ?? leader.Id) == leader.Id)
         {
             expiresAt = earlier.ExpiresAt;
         }
 
-        state.GrantedLease = new GrantedLease(leader.Id, expiresAt);
+        var endTimeMs = Math.Max(earlierEndTimeMs, LeaderLease.GetEndTimeMs(request));
+        state.GrantedLease = new GrantedLease(leader.Id, expiresAt, endTimeMs);
+        state.LeaderTimeMs = request.ClusterTimeMs;
     }
 
     // A probe response lists all entries that are visible out of order; other responses list only those of this step.

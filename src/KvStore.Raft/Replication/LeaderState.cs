@@ -49,6 +49,8 @@ internal sealed class LeaderState(
 
     public LeaderLease Lease => field ??= new(state, this, previousLeases);
 
+    public WallClockSurvey WallClocks => field ??= new(state, this);
+
     public MemberChanges MemberChanges => field ??= new(state, this, _rebuildGrants);
 
     /// <summary>Whether an entry of this term is committed, and with it all entries of earlier terms.</summary>
@@ -116,8 +118,8 @@ internal sealed class LeaderState(
         var wasClusterTimeKnown = state.Clock.InitializeAsLeader(peerClocks.Append(state.ClockReading), state.Now);
         if (!wasClusterTimeKnown)
         {
-            var time = DateTimeOffset.FromUnixTimeMilliseconds(state.Clock.GetTimeMs(state.Now));
-            state.Output.Emit(new RaftEvent.ClusterTimeInitialized(time));
+            var unixMs = state.Clock.GetTimeMs(state.Now) + state.Clock.UnixOffsetMs;
+            state.Output.Emit(new RaftEvent.ClusterTimeInitialized(DateTimeOffset.FromUnixTimeMilliseconds(unixMs)));
         }
 
         state.ExclusionReason = null;
@@ -256,7 +258,6 @@ internal sealed class LeaderState(
         {
             var isNewTerm = state.Now - _electedAt < InitialPeriod;
             _nextCheckAt = state.Now + (isNewTerm ? InitialCheckInterval : CheckInterval);
-            state.Clock.SlewTowards(EstimateWallClocks(), state.Now);
             membership.UpgradeFormat();
             if (HasCommittedInTerm)
             {
@@ -269,18 +270,13 @@ internal sealed class LeaderState(
         if (state.Now >= _nextHeartbeatAt)
         {
             _nextHeartbeatAt = TimeSpans.Min(state.Now + RaftTimeouts.Heartbeat, _nextCheckAt);
+            WallClocks.Run();
             BroadcastHeartbeat();
             Transfer.OnHeartbeat();
         }
 
         Transfer.Tick();
     }
-
-    private IEnumerable<long> EstimateWallClocks() => _followers
-        .Where(follower => follower.Peer.Role != MemberRole.ReadReplica && state.IsActive(follower.Peer))
-        .Select(follower => follower.WallClockOffsetMs + (long)state.Now.TotalMilliseconds)
-        .OfType<long>()
-        .Append(state.WallClockMs);
 
     private void BroadcastHeartbeat()
     {

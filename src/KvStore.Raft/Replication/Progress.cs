@@ -79,8 +79,11 @@ public sealed class Progress
     /// <summary>Whether the follower has responded in this term, and so no longer leads an earlier one.</summary>
     internal bool HasResponded { get; set; }
 
-    /// <summary>The follower's wall clock minus the leader's monotonic time; null before the first response.</summary>
-    internal long? WallClockOffsetMs { get; set; }
+    /// <inheritdoc cref="AppendResponse.LedUntilMs"/>
+    internal long LedUntilMs { get; set; }
+
+    /// <summary>The follower's latest reading of its wall clock; null before the first response.</summary>
+    internal WallClockSample? WallClock { get; set; }
 
     /// <summary>Makes the leader resend everything after <see cref="MatchIndex"/>.</summary>
     internal void Rewind()

@@ -65,6 +65,7 @@ internal sealed class ProgressTracker(
     {
         var follower = leader.GetProgress(peer);
         follower.HasResponded = true;
+        follower.LedUntilMs = Math.Max(follower.LedUntilMs, response.LedUntilMs);
         var isProbeResponse =
             response.ProbeNumber > 0 && !follower.IsProbed && response.ProbeNumber == follower.PendingProbeNumber;
         if (isProbeResponse)
@@ -102,7 +103,8 @@ internal sealed class ProgressTracker(
         }
 
         follower.LastResponse = response;
-        follower.WallClockOffsetMs = response.WallClockMs - (long)state.Now.TotalMilliseconds;
+        var nowMs = (long)state.Now.TotalMilliseconds;
+        follower.WallClock = new WallClockSample(response.WallClockMs, Math.Min(response.LeaseRequestMs, nowMs), nowMs);
         AdvanceMatchIndex(follower, response.MatchIndex);
         AdvanceVisible(follower, response);
         if (response.HasGap && peer.SnapshotIndex == 0)

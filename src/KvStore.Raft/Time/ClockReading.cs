@@ -3,7 +3,7 @@ using System.Text.Json.Serialization;
 namespace KvStore.Raft;
 
 /// <summary>A node's best estimate of the current time.</summary>
-/// <param name="TimeMs">The time in Unix milliseconds.</param>
+/// <param name="TimeMs">The time in milliseconds.</param>
 /// <param name="IsClusterTime">
 /// True if the node has learned the cluster time since its process started; false if the reading is its wall clock.
 /// </param>

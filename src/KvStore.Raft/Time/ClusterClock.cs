@@ -3,14 +3,15 @@ namespace KvStore.Raft;
 /// <summary>
 /// Tracks the cluster time, against which keys expire (Rule 15). The cluster time advances with the monotonic clock,
 /// so a jump of any node's wall clock does not affect it. The leader distributes it, and the next leader continues it.
-/// If no node knows it, because all were restarted, it is initialized from the median of the wall clocks.
+/// If no node knows it, because all were restarted, it is initialized from the median of the wall clocks, less the
+/// <see cref="UnixOffsetMs"/>.
 /// </summary>
 /// <remarks>Every <c>now</c> parameter is a reading of the monotonic clock.</remarks>
 /// <param name="minTimeMs">The latest cluster time found on disk. The clock is never initialized below it.</param>
 internal sealed class ClusterClock(long minTimeMs)
 {
-    // Clock corrections may lengthen or shorten a TTL by at most 1%.
-    private const double MaxSlewRate = 0.01;
+    /// <summary>Clock corrections may lengthen or shorten a TTL by at most 1%.</summary>
+    public const double MaxSlewRate = 0.01;
 
     // Network delay explains a difference of up to this much between a new leader's time and the local estimate.
     // A larger difference means that the new leader has reinitialized the cluster time.
@@ -27,13 +28,16 @@ internal sealed class ClusterClock(long minTimeMs)
     /// <summary>Whether it has done so in the current term, whose leader may have reinitialized the time.</summary>
     public bool IsSynchronizedInTerm { get; private set; }
 
-    /// <summary>The cluster time since the Unix epoch, minus the monotonic time.</summary>
+    /// <summary>The cluster time minus the monotonic time.</summary>
     public TimeSpan Offset { get; private set; }
 
-    /// <summary>Whether <see cref="SlewTowards"/> leaves the clock as it is.</summary>
+    /// <inheritdoc cref="RaftNode.UnixOffsetMs"/>
+    public long UnixOffsetMs { get; set; }
+
+    /// <summary>Whether <see cref="Slew"/> leaves the clock as it is.</summary>
     public bool IsSlewPaused { get; set; }
 
-    /// <summary>Returns the cluster time in Unix milliseconds.</summary>
+    /// <summary>Returns the cluster time in milliseconds.</summary>
     public long GetTimeMs(TimeSpan now) => (long)(now + Offset).TotalMilliseconds;
 
     /// <summary>Uses the local wall clock as the estimate until the clock is synchronized.</summary>
@@ -41,7 +45,7 @@ internal sealed class ClusterClock(long minTimeMs)
     {
         if (!IsSynchronized)
         {
-            SetTime(Math.Max(wallClockMs, minTimeMs), now);
+            SetTime(Math.Max(wallClockMs - UnixOffsetMs, minTimeMs), now);
         }
     }
 
@@ -86,17 +90,26 @@ internal sealed class ClusterClock(long minTimeMs)
         var clusterTimes = all.FindAll(reading => reading.IsClusterTime);
         var timeMs = clusterTimes.Count > 0
             ? UpperMedian(clusterTimes.Select(reading => reading.TimeMs))
-            : LowerMedian(all.Select(reading => reading.TimeMs));
+            : LowerMedian(all.Select(reading => reading.TimeMs)) - UnixOffsetMs;
         SetTime(Math.Max(timeMs, minTimeMs), now);
         IsSynchronized = true;
         IsSynchronizedInTerm = true;
         return clusterTimes.Count > 0;
     }
 
-    /// <summary>Moves the leader's clock towards the median of the wall clocks, no faster than the slew rate.</summary>
-    public void SlewTowards(IEnumerable<long> wallClocksMs, TimeSpan now)
+    /// <summary>Moves a new leader's clock forward to a time that its predecessor has reached.</summary>
+    public void AdvanceTo(long timeMs, TimeSpan now)
     {
-        var error = TimeSpan.FromMilliseconds(LowerMedian(wallClocksMs)) - now - Offset;
+        if (timeMs > GetTimeMs(now))
+        {
+            SetTime(timeMs, now);
+        }
+    }
+
+    /// <summary>Corrects the leader's clock by a part of an error, no faster than the slew rate.</summary>
+    /// <param name="error">How far the wall clocks are ahead.</param>
+    public void Slew(TimeSpan error, TimeSpan now)
+    {
         var maxSlew = IsSlewPaused ? TimeSpan.Zero : GetMaxSlew(now);
         Offset += TimeSpans.Min(TimeSpans.Max(error, -maxSlew), maxSlew);
         _adjustedAt = now;

@@ -8,8 +8,8 @@ namespace KvStore.Storage;
 /// The catalog is one row of the state machine, so snapshots and backups include it. Until that row is written,
 /// database n is in namespace n. A flushed database gets a namespace that has never been used, and the keys of its
 /// abandoned namespace are deleted in the background by active expiration.
-/// The catalog also holds <see cref="KeyspaceEvents"/>, <see cref="Eviction"/> and <see cref="Slots"/>, because every
-/// transaction has it at hand and validates it.
+/// The catalog also holds <see cref="KeyspaceEvents"/>, <see cref="Eviction"/>, <see cref="Slots"/> and the
+/// <see cref="Clock"/>, because every transaction has it at hand and validates it.
 /// </remarks>
 public sealed class DatabaseCatalog
 {
@@ -31,6 +31,9 @@ public sealed class DatabaseCatalog
     // A transaction does not know its log index, so this value stands for the index of the row that contains it.
     private const long OwnIndex = -1;
 
+    // The backups record the steps for themselves. They need the earlier ones only if they have been down for a while.
+    private const int MaxClockSteps = 32;
+
     private readonly StoredCatalog _stored;
 
     private DatabaseCatalog(StoredCatalog stored, long index)
@@ -40,6 +43,7 @@ public sealed class DatabaseCatalog
         KeyspaceEvents = stored.HasKeyspaceEvents ? (KeyspaceEventFlags)stored.KeyspaceEvents : null;
         Eviction = EvictionSettings.Decode(stored.Eviction);
         Slots = stored.Slots is null ? null : SlotMap.Decode(stored.Slots);
+        Clock = new([.. stored.ClockSteps.Select(step => new ClockStep(step.AtMs, step.OffsetMs))]);
     }
 
     /// <summary>The log index of the entry that wrote the catalog, or 0 if no entry has.</summary>
@@ -56,6 +60,9 @@ public sealed class DatabaseCatalog
 
     /// <summary>The owners of the hash slots; null unless the store is a shard.</summary>
     public SlotMap? Slots { get; }
+
+    /// <summary>Converts between cluster time and Unix time. It has the latest steps of the wall clocks.</summary>
+    public ClockSteps Clock { get; }
 
     /// <summary>Whether the operator has agreed that the store becomes the first shard, with its keys.</summary>
     public bool AllowsSharding => _stored.AllowsSharding;
@@ -163,6 +170,18 @@ public sealed class DatabaseCatalog
         var stored = _stored.Clone();
         stored.Eviction.Clear();
         stored.Eviction.AddRange(settings.Encode());
+        return new DatabaseCatalog(stored, Index);
+    }
+
+    internal DatabaseCatalog WithClockStep(ClockStep step)
+    {
+        var stored = _stored.Clone();
+        stored.ClockSteps.Add(new StoredClockStep { AtMs = step.AtMs, OffsetMs = step.OffsetMs });
+        if (stored.ClockSteps.Count > MaxClockSteps)
+        {
+            stored.ClockSteps.RemoveAt(0);
+        }
+
         return new DatabaseCatalog(stored, Index);
     }
 

@@ -7,7 +7,7 @@ namespace KvStore.Storage;
 /// <param name="Position">
 /// The log position of the write that produced the value or, for a missing row, a position at which it was missing.
 /// </param>
-/// <param name="ExpiresAtMs">The expiry in cluster time (Unix milliseconds), or 0 if there is no TTL.</param>
+/// <param name="ExpiresAtMs">The expiry in cluster time (milliseconds), or 0 if there is no TTL.</param>
 public readonly record struct ReadResult(
     ReadOnlyMemory<byte>? Value, LogPosition Position, long ExpiresAtMs = 0, DataType Type = DataType.String)
 {

@@ -3,7 +3,7 @@ namespace KvStore.Storage;
 /// <summary>A row of the state machine, or a pending write or tombstone that overlays one.</summary>
 /// <param name="Index">The log index of the entry that wrote the row. The HTTP API calls it the version.</param>
 /// <param name="ExpiresAtMs">
-/// The expiry in cluster time (Unix milliseconds), or 0 if there is no TTL. Negative sentinels mark tombstones.
+/// The expiry in cluster time (milliseconds), or 0 if there is no TTL. Negative sentinels mark tombstones.
 /// </param>
 public readonly record struct StateRow(
     ReadOnlyMemory<byte> Key,

@@ -29,6 +29,9 @@ public sealed class SnapshotReader(
     /// <summary>The size above which a raw block is spread over several chunks.</summary>
     internal int MaxRawBlockBytes { get; init; } = int.MaxValue;
 
+    /// <summary>The time of a backup, in Unix milliseconds. Read it before the first chunk.</summary>
+    public long UnixTimeMs => view.Catalog.Clock.ToUnixAsOfThenMs(firstChunk.TimeMs);
+
     private bool BlockHasRoom => _rawBlock.WrittenCount < Math.Min(chunkBytes, RawBlockBytes);
 
     /// <summary>Reads the next key or value from a raw block and advances the block past it.</summary>

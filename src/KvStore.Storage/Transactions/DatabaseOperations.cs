@@ -29,6 +29,11 @@ public static class DatabaseOperations
         }
     }
 
+    /// <summary>Records a step of the wall clocks. It needs <see cref="FormatVersions.ClockSteps"/>.</summary>
+    /// <param name="offsetMs">The Unix time minus the cluster time from now on.</param>
+    public static void StepClock(this Transaction txn, long offsetMs) =>
+        txn.PutCatalog(txn.Catalog.WithClockStep(new ClockStep(txn.NowMs, offsetMs)));
+
     /// <summary>Changes <c>notify-keyspace-events</c> for the whole cluster, from the next transaction on.</summary>
     public static void SetKeyspaceEvents(this Transaction txn, KeyspaceEventFlags flags)
     {

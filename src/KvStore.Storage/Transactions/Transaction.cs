@@ -63,7 +63,7 @@ public sealed class Transaction(KeySource source)
     public long StartSequence => _reads.StartSequence;
 
     /// <summary>
-    /// The cluster time in Unix milliseconds, fixed for the transaction. Reading it makes the transaction
+    /// The cluster time in milliseconds, fixed for the transaction. Reading it makes the transaction
     /// time-dependent: <see cref="Validate"/> then fails once the time is stale.
     /// </summary>
     public long NowMs
@@ -79,6 +79,9 @@ public sealed class Transaction(KeySource source)
     /// The transaction's start time. It equals <see cref="NowMs"/>, but reading it never forces re-execution.
     /// </summary>
     public long StartTimeMs => _clock.StartMs;
+
+    /// <summary>The start time in Unix milliseconds, which is how clients see it.</summary>
+    public long UnixStartTimeMs => Catalog.Clock.ToUnixMs(StartTimeMs);
 
     /// <summary>The latest log position that any read has observed.</summary>
     public LogPosition ReadPosition { get; private set; }
@@ -201,10 +204,10 @@ public sealed class Transaction(KeySource source)
     private bool IsCatalogCurrent => source.Catalog == _startCatalog;
 
     /// <summary>Starts the transaction, discarding the reads and writes of any earlier use.</summary>
-    /// <param name="nowMs">The cluster time in Unix milliseconds.</param>
+    /// <param name="nowMs">The cluster time in milliseconds.</param>
     public void Begin(long nowMs) => BeginAt(nowMs * 1_000);
 
-    /// <summary>Starts the transaction like <see cref="Begin"/>, at a time in Unix microseconds.</summary>
+    /// <summary>Starts the transaction like <see cref="Begin"/>, at a cluster time in microseconds.</summary>
     /// <param name="pinned">For a read-only command, a state of <see cref="Source"/> to read; otherwise null.</param>
     public void BeginAt(long nowUs, PinnedState? pinned = null)
     {

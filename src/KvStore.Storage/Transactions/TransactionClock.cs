@@ -12,15 +12,15 @@ namespace KvStore.Storage;
 /// </para>
 /// <para>It is a mutable structure, to save an allocation per command. Use it in place, and never copy it.</para>
 /// </remarks>
-/// <param name="startUs">The cluster time, in Unix microseconds.</param>
+/// <param name="startUs">The cluster time, in microseconds.</param>
 public struct TransactionClock(long startUs)
 {
     private long _firstReadTimestamp;
 
-    /// <summary>The time in Unix microseconds. It is fixed for the transaction.</summary>
+    /// <summary>The time in microseconds. It is fixed for the transaction.</summary>
     public long StartUs { get; } = startUs;
 
-    /// <summary>The time in Unix milliseconds. Reading it never makes the transaction depend on it.</summary>
+    /// <summary>The time in milliseconds. Reading it never makes the transaction depend on it.</summary>
     public long StartMs { get; } = startUs / 1_000;
 
     /// <summary>The last result of <see cref="ReadUs"/>, or 0 if it has not been called.</summary>
@@ -36,7 +36,7 @@ public struct TransactionClock(long startUs)
     internal bool IsInResult { readonly get; set; }
 
     /// <summary>
-    /// Returns the time in Unix microseconds, for <c>TIME</c>. It is <see cref="StartUs"/> on first use and then
+    /// Returns the time in microseconds, for <c>TIME</c>. It is <see cref="StartUs"/> on first use and then
     /// advances, so that a script that busy-waits for it terminates.
     /// </summary>
     public long ReadUs()

@@ -58,7 +58,7 @@ public sealed class CollectionView(StateView view, StateRow row)
 
     /// <inheritdoc cref="IdempotentProducers.GetAll()"/>
     public List<IdempotentId> GetIdempotentIds() =>
-        IdempotentProducers.GetAll(Scan([StreamRow.IdempotentLookupTag]), Metadata, view.NowMs);
+        IdempotentProducers.GetAll(Scan([StreamRow.IdempotentLookupTag]), Metadata, view.NowMs, view.Catalog.Clock);
 
     private IEnumerable<Row> Scan(ReadOnlySpan<byte> prefix) =>
         view.Scan(KeyRange.WithPrefix(ElementRow.CreateKey(Metadata.Id.Span, prefix)))

@@ -84,6 +84,5 @@ public sealed class TimeShift(long shiftMs)
         return UnsafeByteOperations.UnsafeWrap(shifted);
     }
 
-    // Zero means none. A time that would overflow, or precede the epoch, is too distant for the shift to matter.
-    private long Shift(long timeMs) => timeMs > 0 && unchecked(timeMs + shiftMs) > 0 ? timeMs + shiftMs : timeMs;
+    private long Shift(long timeMs) => ClockSteps.Shift(timeMs, shiftMs);
 }

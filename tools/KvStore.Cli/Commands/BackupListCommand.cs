@@ -48,7 +48,7 @@ internal sealed class BackupListCommand : BackupCommand
         Snapshots = GetSnapshots(history).Select(snapshot => new
         {
             snapshot.Index,
-            Time = BackupRange.Format(snapshot.TimeMs),
+            Time = BackupRange.Format(history.Clock.ToDateAsOfThen(snapshot.TimeMs)),
             snapshot.SizeBytes,
             Complete = snapshot.IsComplete,
         }),
@@ -67,7 +67,7 @@ internal sealed class BackupListCommand : BackupCommand
         Context.Output.WriteLine();
         var rows = GetSnapshots(history).Select(snapshot => new[]
         {
-            BackupRange.Format(snapshot.TimeMs),
+            BackupRange.Format(history.Clock.ToDateAsOfThen(snapshot.TimeMs)),
             $"{snapshot.Index}",
             ByteSize.Format(snapshot.SizeBytes),
             snapshot.IsComplete ? "complete" : "incomplete",

@@ -16,13 +16,14 @@ internal sealed class StoredKeys(NodeStore store, int? database, byte[] pattern)
     public IEnumerable<RdbKey> Read(Action onExpired, CancellationToken cancellationToken)
     {
         var txn = new Transaction(store.State.Visible);
+        var clock = store.State.Visible.Catalog.Clock;
         foreach (var (number, row) in Scan(cancellationToken))
         {
-            txn.Begin(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
+            txn.Begin(clock.ToClusterMs(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()));
             txn.Select(number);
             if (RdbConverter.Dump(txn, row.Key) is { } value)
             {
-                yield return RdbKey.FromValue(row.Key, value, row.ExpiresAtMs) with { Database = number };
+                yield return RdbKey.FromValue(row.Key, value, clock.ToUnixMs(row.ExpiresAtMs)) with { Database = number };
             }
             else
             {

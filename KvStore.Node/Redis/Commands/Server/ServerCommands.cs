@@ -33,10 +33,10 @@ internal static class ServerCommands
 
     private static Reply Time(Transaction txn, Arguments request)
     {
-        var microseconds = txn.Clock.ReadUs();
+        var microseconds = txn.Clock.ReadUs() + (txn.Catalog.Clock.OffsetMs * 1_000);
         return new Reply[] { $"{microseconds / 1_000_000}", $"{microseconds % 1_000_000}" };
     }
 
     // Every acknowledged write is already on disk, so the last save is always now.
-    private static Reply LastSave(Transaction txn, Arguments request) => txn.NowMs / 1_000;
+    private static Reply LastSave(Transaction txn, Arguments request) => txn.Catalog.Clock.ToUnixMs(txn.NowMs) / 1_000;
 }

@@ -43,7 +43,7 @@ public sealed record SlotMap(string Id, string Self, IReadOnlyList<SlotRange> Ra
     /// </summary>
     public SlotSet? AcceptedLoss { get; init; }
 
-    /// <summary>The cluster time at which the operator has last accepted a loss, in Unix milliseconds.</summary>
+    /// <summary>The cluster time at which the operator has last accepted a loss, in milliseconds.</summary>
     public long AcceptedAtMs { get; init; }
 
     /// <summary>Whether the map is confirmed. Call <see cref="ShardIdentity.AsStoredBy"/> on a stored one.</summary>

@@ -46,19 +46,20 @@ public sealed class IdempotentProducers(RedisStream stream)
 
     /// <summary>Returns the idempotent IDs that <see cref="Restore"/> would keep, oldest first.</summary>
     public List<IdempotentId> GetAll() =>
-        GetAll(_collection.Rows.Scan(LookupRows), _collection.Metadata, _txn.StartTimeMs);
+        GetAll(_collection.Rows.Scan(LookupRows), _collection.Metadata, _txn.StartTimeMs, _txn.Catalog.Clock);
 
     /// <summary>Fills the table of a new stream, whose settings are in place.</summary>
     /// <param name="ids">Distinct idempotent IDs. Those that have expired, or are too long, are left out.</param>
     public void Restore(IEnumerable<IdempotentId> ids)
     {
-        var restorable = SelectRestorable(ids, GetOldestMs(_collection.Metadata, _txn.StartTimeMs));
+        var restorable = SelectRestorable(ids, GetOldestMs(_collection.Metadata, _txn.UnixStartTimeMs));
         foreach (var producer in restorable.GroupBy(id => id.Producer, KeyComparer.Instance))
         {
             var prefix = StreamRow.CreatePrefix(StreamRow.IdempotentEvictionTag, producer.Key.Span);
             foreach (var (index, id) in producer.TakeLast(MaxSize).Index())
             {
-                PutRows(prefix, index + 1, id, (long)Math.Min(id.EntryId.Ms, (ulong)_txn.StartTimeMs));
+                var unixMs = (long)Math.Min(id.EntryId.Ms, (ulong)_txn.UnixStartTimeMs);
+                PutRows(prefix, index + 1, id, _txn.Catalog.Clock.ToClusterMs(unixMs));
             }
         }
     }
@@ -120,7 +121,8 @@ public sealed class IdempotentProducers(RedisStream stream)
     }
 
     /// <summary>Like <see cref="GetAll()"/>, for the lookup rows of a stream outside a transaction.</summary>
-    internal static List<IdempotentId> GetAll(IEnumerable<Row> lookupRows, CollectionMetadata metadata, long nowMs)
+    internal static List<IdempotentId> GetAll(
+        IEnumerable<Row> lookupRows, CollectionMetadata metadata, long nowMs, ClockSteps clock)
     {
         const int NameOffset = 1 + sizeof(ushort);
         var oldestMs = GetOldestMs(metadata, nowMs);
@@ -132,7 +134,7 @@ public sealed class IdempotentProducers(RedisStream stream)
             ids.Add(new IdempotentId(key[NameOffset..nameEnd], key[nameEnd..], entryId));
         }
 
-        return [.. SelectRestorable(ids, oldestMs)];
+        return [.. SelectRestorable(ids, clock.ToUnixMs(oldestMs))];
     }
 
     private static byte[] GetLookupKey(ReadOnlyMemory<byte> producer, ReadOnlyMemory<byte> idempotentId) =>
@@ -147,8 +149,8 @@ public sealed class IdempotentProducers(RedisStream stream)
         Math.Max(nowMs - (1_000L * GetDurationSeconds(metadata)), 0);
 
     // Redis's format has no times, so there an idempotent ID is as old as the ID of its entry says.
-    private static IEnumerable<IdempotentId> SelectRestorable(IEnumerable<IdempotentId> ids, long oldestMs) => ids
-        .Where(id => id.EntryId.Ms >= (ulong)oldestMs)
+    private static IEnumerable<IdempotentId> SelectRestorable(IEnumerable<IdempotentId> ids, long oldestUnixMs) => ids
+        .Where(id => id.EntryId.Ms >= (ulong)oldestUnixMs)
         .Where(id => Math.Max(id.Producer.Length, id.Id.Length) <= Limits.MaxNameBytes)
         .OrderBy(id => id.EntryId);
 

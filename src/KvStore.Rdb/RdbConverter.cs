@@ -28,7 +28,8 @@ public static class RdbConverter
         IEnumerable<RdbElement> elements = row.Type switch
         {
             DataType.Hash => RedisHash.Find(txn, key)!.Fields()
-                .Select(field => new RdbElement(field.Key, field.Value, ExpiresAtMs: clock.ToUnixMs(field.ExpiresAtMs))),
+                .Select(field =>
+                    new RdbElement(field.Key, field.Value, ExpiresAtMs: clock.ToUnixMs(field.ExpiresAtMs))),
             DataType.Set => RedisSet.Find(txn, key)!.Enumerate().Select(member => new RdbElement(member)),
             DataType.SortedSet => RedisSortedSet.Find(txn, key)!.Members()
                 .Select(scored => new RdbElement(scored.Member, Score: scored.Score)),

@@ -38,7 +38,8 @@ internal sealed record ValueSource(DataType Type, long Count, IEnumerable<RdbEle
         var elements = row.Type switch
         {
             DataType.Hash => collection.Fields()
-                .Select(field => new RdbElement(field.Key, field.Value, ExpiresAtMs: clock.ToUnixMs(field.ExpiresAtMs))),
+                .Select(field =>
+                    new RdbElement(field.Key, field.Value, ExpiresAtMs: clock.ToUnixMs(field.ExpiresAtMs))),
             DataType.List => collection.ListElements().Select(element => new RdbElement(element)),
             DataType.Set => collection.SetMembers().Select(member => new RdbElement(member)),
             DataType.SortedSet =>

@@ -109,52 +109,46 @@ public sealed class ClockScenarioTests
     public void The_target_of_a_transfer_continues_from_the_time_at_which_its_predecessor_stopped()
     {
         var cluster = new Scenario();
+        LetSuccessorFallBehind(cluster);
+        KeepReading(cluster, cluster.World.Leader!);
 
-        TransferToNodeThatIsBehind(cluster);
+        cluster.StartTransfer("follower1");
+        cluster.WaitUntil(() => cluster.World.Leader?.Name == "follower1");
+        KeepReading(cluster, cluster.World.Leader!);
+        cluster.Wait(3);
 
         Assert.InRange(cluster.World.Oracle.ReportedTime.Term, 2, long.MaxValue);
     }
 
     internal static void RestartAfterSleep(Scenario cluster) => RestartAfterStep(cluster, hours: 8);
 
-    internal static void TransferToNodeThatIsBehind(Scenario cluster)
-    {
-        LetFollowersFallBehind(cluster);
-        KeepReading(cluster, cluster.World.Leader!);
-        cluster.StartTransfer("follower1");
-        cluster.WaitUntil(() => cluster.World.Leader?.Name == "follower1");
-        KeepReading(cluster, cluster.World.Leader!);
-        cluster.Wait(3);
-    }
-
     // The old leader serves reads until its lease ends, and its successor is asked from the moment of its election.
-    internal static void FailOverToNodesThatAreBehind(Scenario cluster)
+    internal static void FailOverToNodeThatIsBehind(Scenario cluster)
     {
         var old = cluster.World.Leader!;
-        LetFollowersFallBehind(cluster);
+        LetSuccessorFallBehind(cluster);
         KeepReading(cluster, old);
         cluster.WaitForLeaseRenewal();
-        cluster.Partition("leader | follower1 follower2 follower3 follower4 follower5");
+        cluster.World.Network.Filter = static (from, to, _) => from != "leader" && to != "leader";
+        cluster.Wait(0.05);
         cluster.ForceCampaign("follower1");
         cluster.WaitUntil(() => cluster.World.Leader?.Name == "follower1");
         KeepReading(cluster, cluster.World.Leader!);
         cluster.Wait(3);
     }
 
-    // A follower's time is behind by the delay of the leader's messages, once it has slewed back that far. The network
-    // then recovers, but the leader's next message is still on its way.
-    private static void LetFollowersFallBehind(Scenario cluster)
+    // A follower's time is behind by the delay of the leader's messages, once it has slewed back that far. The others
+    // are near the leader, so its lease is shorter than that delay.
+    private static void LetSuccessorFallBehind(Scenario cluster)
     {
         var network = cluster.World.Network;
-        network.MinDelayMs = 280;
-        network.MaxDelayMs = 280;
-        cluster.Wait(40);
-        network.Filter = (from, _, _) =>
+        network.Filter = (from, to, _) =>
         {
-            network.MinDelayMs = from == "leader" ? 280 : 1;
+            network.MinDelayMs = (from, to) == ("leader", "follower1") ? 400 : 1;
             network.MaxDelayMs = network.MinDelayMs;
             return true;
         };
+        cluster.Wait(60);
     }
 
     private static void KeepReading(Scenario cluster, Machine machine)

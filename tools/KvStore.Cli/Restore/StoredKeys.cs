@@ -23,7 +23,8 @@ internal sealed class StoredKeys(NodeStore store, int? database, byte[] pattern)
             txn.Select(number);
             if (RdbConverter.Dump(txn, row.Key) is { } value)
             {
-                yield return RdbKey.FromValue(row.Key, value, clock.ToUnixMs(row.ExpiresAtMs)) with { Database = number };
+                var expiresAtMs = clock.ToUnixMs(row.ExpiresAtMs);
+                yield return RdbKey.FromValue(row.Key, value, expiresAtMs) with { Database = number };
             }
             else
             {

@@ -23,6 +23,19 @@ public sealed class MembershipTests
         Assert.Equal(new LogPosition(1, 5), sent.OfType<NotMember>().Single().Position);
     }
 
+    // The log of a restored cluster starts at such an index.
+    [Fact]
+    public void A_heartbeat_from_far_before_the_end_of_the_log_appends_nothing()
+    {
+        const long LastIndex = (1L << 32) - 5;
+        var node = CreateFollower("b", Config, lastIndex: LastIndex);
+        node.Receive("a", term: 1, new Probe([new(1, 1)], LastIndex, Number: 1, HasMajority: true, Config));
+
+        node.Receive("a", term: 1, new AppendEntries(FirstIndex: 1, Count: 0, Terms: null, Configs: null, LagMs: null));
+
+        Assert.Equal(LastIndex, node.Status.LastIndex);
+    }
+
     [Fact]
     public void A_node_votes_for_a_member_that_it_has_not_heard_of()
     {

@@ -245,7 +245,7 @@ internal sealed class RaftState(
             Leader is null && message.FirstIndex <= LastIndex + 1,
             $"Log Matching: received entry {message.FirstIndex} as the leader, or after entry {LastIndex}.");
         var firstIndex = LastIndex + 1;
-        var count = (int)(message.LastIndex - LastIndex);
+        var count = (int)Math.Max(0, message.LastIndex - LastIndex); // A heartbeat can be billions of entries behind.
         if (count > 0)
         {
             Output.AddLogChange(new LogChange.Append(message, firstIndex));

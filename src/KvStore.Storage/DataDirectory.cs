@@ -49,6 +49,19 @@ public sealed class DataDirectory(
         {
             var store = OpenWhenUnlocked(isDamaged);
             _storeClosed = store.Closed;
+            if (!store.BeginsNewHistory)
+            {
+                return store;
+            }
+
+            using (store)
+            {
+                store.SkipUsedIndexes(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
+            }
+
+            WaitUntilStoreIsClosed();
+            store = OpenWhenUnlocked(isDamaged);
+            _storeClosed = store.Closed;
             return store;
         }
         catch (IOException e) when (DiskFullException.IsCauseOf(e))

@@ -63,6 +63,16 @@ public sealed class NodeStore : IDisposable
     /// <inheritdoc cref="IStorageEngine.Closed"/>
     internal Task Closed => _engine.Closed;
 
+    /// <summary>Whether the store is restored, or the source of a recovery, and has not led since.</summary>
+    internal bool BeginsNewHistory => Log.HardState switch
+    {
+        { ClusterId: "" } => State.AppliedIndex > 0,
+        { Configs: [.., var old, { Config.FormerClusterIds: not null } last] } => last.Index == State.LastIndex
+            && last.Config.ClusterId != old.Config.ClusterId
+            && last.Config.Members[0].StoreId == StoreId,
+        _ => false,
+    };
+
     /// <summary>Opens or creates the RocksDB-backed store in a data directory.</summary>
     /// <param name="nodeId">The node that must own the store, or null to open it regardless of its owner.</param>
     /// <param name="cacheBytes">The memory for cached rows and for RocksDB together.</param>
@@ -323,6 +333,31 @@ public sealed class NodeStore : IDisposable
         {
             _batch.Changes.Delete(ColumnFamily.Meta, MetaRow.RestoringKey);
         }
+    }
+
+    /// <summary>
+    /// Applies and discards the log of a store that <see cref="BeginsNewHistory"/>, and lets the next entry follow an
+    /// <see cref="IndexGap"/>. The store must be opened again afterwards.
+    /// </summary>
+    /// <param name="wallClockMs">The time in Unix milliseconds.</param>
+    internal void SkipUsedIndexes(long wallClockMs)
+    {
+        var state = Log.HardState;
+        var isRestored = state.ClusterId.Length == 0;
+        var keptIndex = isRestored ? State.LastIndex : State.LastIndex - 1; // Without the recovery's configuration.
+        var end = IndexGap.GetEnd(state.Term, State.LastIndex, wallClockMs);
+        State.SkipTo(end.Index);
+        Log.Reset(end.Index);
+        Log.SaveHardState(state with
+        {
+            Term = end.Term,
+            VotedFor = "",
+            CommitIndex = isRestored ? state.CommitIndex : end.Index,
+            ClusterTimeMs = Math.Max(state.ClusterTimeMs, Bounds.TimeMs),
+            Terms = Log.Terms.Truncate(keptIndex).Append(new TermStart(end.Term, keptIndex + 1)).Starts,
+            Configs = [.. state.Configs.TakeLast(1)],
+        });
+        _batch.Commit();
     }
 
     private SnapshotReader OpenApplied(SnapshotChunk firstChunk, int chunkBytes, int maxBlockBytes)

@@ -43,6 +43,12 @@ internal static class WriteReportEndpoints
             return UnknownVersion(version, lastIndex);
         }
 
+        if (IndexGap.Contains(raft.Terms, index))
+        {
+            return new ApiProblem(
+                StatusCodes.Status410Gone, $"Any write with version {index} was lost in a restore or a recovery.");
+        }
+
         var isInLog = raft.ContainsEntry(new LogPosition(expectedTerm ?? raft.Terms.TermAt(index), index));
         if (isInLog is null)
         {

@@ -39,7 +39,9 @@ internal sealed class WatchCursor(int database, long nextIndex, LogPosition? las
         var nextIndex = Math.Max(1, (lastEventId?.Index + 1) ?? fromIndex ?? (replica.Raft.ApplicableIndex + 1));
         if (nextIndex < replica.Raft.FirstIndex)
         {
-            throw ChangesLostException.Compacted(nextIndex);
+            throw IndexGap.Contains(replica.Raft.Terms, nextIndex)
+                ? ChangesLostException.Undone(nextIndex)
+                : ChangesLostException.Compacted(nextIndex);
         }
 
         var cursor = new WatchCursor(database, nextIndex, lastEventId);

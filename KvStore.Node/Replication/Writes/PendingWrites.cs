@@ -14,6 +14,8 @@ namespace KvStore.Node.Replication;
 /// <param name="commands">Receives the results.</param>
 internal sealed class PendingWrites(RaftStatus raft, CommandQueue commands, WriteStatistics statistics)
 {
+    private const int MaxScannedIndexes = 100_000;
+
     private readonly Dictionary<long, LoggedWrite> _byIndex = []; // The most recent request for each log index.
     private readonly Queue<LoggedWrite> _byDeadline = new(); // Sorted, because all writes have the same timeout.
     private long _checkedIndex; // Writes up to here have been checked since they became committed and durable.
@@ -54,6 +56,17 @@ internal sealed class PendingWrites(RaftStatus raft, CommandQueue commands, Writ
     /// <summary>Completes the writes in an inclusive range of indexes that have succeeded.</summary>
     public void CompleteAcknowledged(long firstIndex, long lastIndex)
     {
+        // The first range of a leader, or of a follower after a snapshot, spans the whole history and any IndexGap.
+        if (lastIndex - firstIndex > MaxScannedIndexes)
+        {
+            foreach (var index in _byIndex.Keys.Where(index => index >= firstIndex && index <= lastIndex).Order())
+            {
+                CompleteAcknowledged(index, index);
+            }
+
+            return;
+        }
+
         for (var index = firstIndex; index <= lastIndex && _byIndex.Count > 0; index++)
         {
             if (_byIndex.TryGetValue(index, out var write) && HasSucceeded(write))

@@ -1,10 +1,13 @@
 using System.Net;
 using System.Net.Http.Json;
+using KvStore.Node.Replication;
+using KvStore.Storage;
 using KvStore.Tests.Cli;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>What a restored cluster makes of the ETags, session tokens and watch IDs that clients still hold.</summary>
+/// <summary>What a restored cluster makes of the versions, ETags and tokens that clients still hold.</summary>
 public sealed class RestoredClusterTests : IDisposable
 {
     private readonly TemporaryFolder _folder = new();
@@ -34,28 +37,51 @@ public sealed class RestoredClusterTests : IDisposable
             // The restored history includes this write, so a client that has read it has missed nothing.
             (await first.Client.FetchAsync($"/keys/kept?after={kept}")).AssertOk();
             (await PutIfMatchAsync(first, "kept", kept)).AssertOk();
+
+            // A node that has never led counts its acknowledgements from the start of the log.
+            await first.TransferLeadershipAsync(first["follower2"]);
+            await PutAsync(first["follower2"], "later");
         }
 
         await using var second = await RestoreAsync();
         await AssertRefusedAsync(second, undone);
     }
 
+    [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
+    public async Task An_export_after_an_undone_write_has_the_restored_value()
+    {
+        LogPosition undone;
+        await using (var original = await TestCluster.StartAsync(new TestCluster { Size = 1 }))
+        {
+            await PutAsync(original.Leader, "stock");
+            (await KvStoreCli.RunAsync("snapshot", "save", "--node", original.Leader.Url, SnapshotPath))
+                .AssertSuccess();
+            undone = await PutAsync(original.Leader, "stock");
+        }
+
+        await using var restored = await RestoreAsync();
+        await PutAsync(restored.Leader, "other");
+
+        var store = restored.Leader.Services.GetRequiredService<NodeStore>();
+        var loop = restored.Leader.Services.GetRequiredService<ReplicationLoop>();
+        using var view = await loop.QueryAsync(replica => replica.Views.OpenCommittedView());
+        var changes = ChangedKeys.Find(view, undone.Index, reader: null, store.Log);
+        Assert.Equal(["other", "stock"], changes.Rows(0).Select(row => Encoding.UTF8.GetString(row.Key.Span)));
+    }
+
     /// <returns>The position of a write of the restored cluster.</returns>
     private static async Task<LogPosition> AssertRefusedAsync(TestCluster cluster, LogPosition undone)
     {
-        await AssertGoneAsync(cluster, undone); // The new log does not reach that index yet.
+        await AssertGoneAsync(cluster, undone);
 
-        LogPosition reused;
-        do
-        {
-            reused = await PutAsync(cluster.Leader, "stock");
-        }
-        while (reused.Index < undone.Index);
+        var later = await PutAsync(cluster.Leader, "stock");
 
-        Assert.Equal(undone.Index, reused.Index);
+        Assert.InRange(later.Index, undone.Index + 1, 1L << 53);
         (await PutIfMatchAsync(cluster, "stock", undone)).AssertProblem(HttpStatusCode.PreconditionFailed);
         await AssertGoneAsync(cluster, undone);
-        return reused;
+        (await cluster.Client.FetchAsync($"/writes/{later.Index}")).AssertOk();
+        return later;
     }
 
     private static async Task AssertGoneAsync(TestCluster cluster, LogPosition position)
@@ -72,6 +98,8 @@ public sealed class RestoredClusterTests : IDisposable
             .AssertProblem(HttpStatusCode.Gone);
         (await cluster.Client.FetchAsync($"/writes/{position.Index}?term={position.Term}"))
             .AssertProblem(HttpStatusCode.Gone);
+        (await cluster.Client.FetchAsync($"/writes/{position.Index}")).AssertProblem(HttpStatusCode.Gone);
+        (await cluster.Client.FetchAsync($"/watch?from={position.Index + 1}")).AssertProblem(HttpStatusCode.Gone);
     }
 
     private static async Task<LogPosition> PutAsync(TestNode leader, string key)

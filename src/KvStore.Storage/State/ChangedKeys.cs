@@ -38,7 +38,10 @@ public sealed class ChangedKeys
     public IEnumerable<int> UnlistedDatabases => _unlisted.Keys;
 
     /// <summary>Finds the changes. It reads the disk.</summary>
-    /// <param name="after">The index that the copy reflects. It must not be beyond the view's.</param>
+    /// <param name="after">
+    /// The index that the copy reflects. It must not be beyond the view's. If a restore has undone it, the copy can
+    /// differ in any key.
+    /// </param>
     /// <param name="reader">The log after that index, up to the view's; null if it has been compacted.</param>
     public static ChangedKeys Find(StateView view, long after, LogReader? reader, LogStore log)
     {
@@ -47,9 +50,10 @@ public sealed class ChangedKeys
         {
             changes.Index = view.Index;
             changes.HasFunctionChanges = true;
+            var keptIndex = IndexGap.Contains(log.Terms, after) ? 0 : after;
             for (var database = 0; database < DatabaseCatalog.DatabaseCount; database++)
             {
-                changes._unlisted.TryAdd(database, view.Catalog.GetAssignedIndex(database) > after ? 0 : after);
+                changes._unlisted.TryAdd(database, view.Catalog.GetAssignedIndex(database) > after ? 0 : keptIndex);
             }
         }
 

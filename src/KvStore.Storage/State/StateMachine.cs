@@ -561,6 +561,15 @@ public sealed class StateMachine
         }
     }
 
+    /// <summary>Applies all entries, and has the next commit store a later index as the applied one.</summary>
+    internal void SkipTo(long index)
+    {
+        Apply(LastIndex, int.MaxValue);
+        _batch.Changes.Put(ColumnFamily.Meta, MetaRow.AppliedIndexKey, BigEndian.Encode(index));
+        _batch.Changes.Delete(ColumnFamily.Meta, MetaRow.ApplyIntentKey);
+        StoredCounts.Put(_batch.Changes, index, Entries.AppliedCounts, HasExactSizes);
+    }
+
     /// <summary>Removes the entries after an index, and returns them. The others move to a new cache.</summary>
     internal List<Entry> Truncate(long lastIndex)
     {

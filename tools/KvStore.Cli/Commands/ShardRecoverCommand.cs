@@ -65,6 +65,7 @@ internal sealed class ShardRecoverCommand : ClusterCommand
         await CheckReplacementsAsync(cluster.Nodes, shards, cancellationToken);
         var losses = ListLosses(plan);
         var warning = RestoreDirectory.DescribeFencing(string.Join(", ", Names));
+        await WarnOfBackupsAsync(cluster.Nodes, shards[0], cancellationToken);
         if (!Parsed.GetValue(_accept))
         {
             const string Advice = "Nothing was changed. To go on, add --accept-data-loss.";
@@ -121,6 +122,18 @@ internal sealed class ShardRecoverCommand : ClusterCommand
 
         Task<ShardEnvironment> ReadAsync(Shard shard) =>
             ShardEnvironment.ReadAsync(nodes, shard.Url, shard.Info, cancellationToken);
+    }
+
+    // Each shard has a folder of its name in the same target.
+    private async Task WarnOfBackupsAsync(NodeClient nodes, Shard shard, CancellationToken cancellationToken)
+    {
+        if ((await nodes.GetLocationsAsync(shard.Url, cancellationToken)).BackupUrl is { } url)
+        {
+            var folders = Names.Select(name => url[..^shard.Map.Self.Length] + name);
+            Context.WriteWarnings(
+                $"This command takes no keys from the backups in {string.Join(" and ", folders)}. To keep them, use "
+                + "'kvstore backup restore' instead, or 'kvstore backup restore-keys' afterwards.");
+        }
     }
 
     private Dictionary<string, SlotSet> Plan(List<Shard> shards) => LostSlots.Divide(

@@ -100,7 +100,7 @@ internal static class ReplicaServices
         var threads = provider.GetRequiredService<NodeThreads>();
         var alarms = provider.GetRequiredService<Alarms>();
         var supervisor = provider.GetRequiredService<StoreSupervisor>();
-        var replica = supervisor.Open(options, Random.Shared, logger, CreateReplica);
+        var replica = supervisor.Open(options, Random.Shared, logger, CreateReplica, options.Backup?.Target);
         var metrics = provider.GetRequiredService<NodeMetrics>();
         replica.LogWriter.OnFsync = metrics.RecordFsync;
         replica.OnElected = metrics.RecordElection;

@@ -1,3 +1,4 @@
+using KvStore.Backup;
 using KvStore.Node.Configuration;
 using KvStore.Storage;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -35,26 +36,37 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
     private long _openedAt;
     private TimeSpan _reopenDelay; // Counted from _openedAt.
     private long _rebuildCount;
-    private ClusterRecovery? _recovery;
+    private RecoveryRequest? _recovery;
+    private volatile string? _recoveryFailure;
     private bool _hasReachedRebuildLimit; // Lasts until the process ends, however often the store is reopened.
 
     /// <summary>The number of damaged stores that this process has set aside. Thread-safe.</summary>
     public long RebuildCount => Volatile.Read(ref _rebuildCount);
 
+    /// <summary>Why the last recovery has left the store in its old cluster; null if none has. Thread-safe.</summary>
+    public string? RecoveryFailure => _recoveryFailure;
+
     /// <summary>Has the store reopened as part of a new cluster. Thread-safe.</summary>
-    public void RequestRecovery(ClusterRecovery recovery) => Volatile.Write(ref _recovery, recovery);
+    /// <param name="usesBackups">Whether the source first takes from the backups what its log lacks.</param>
+    public void RequestRecovery(ClusterRecovery recovery, bool usesBackups)
+    {
+        _recoveryFailure = null;
+        Volatile.Write(ref _recovery, new RecoveryRequest(recovery, usesBackups));
+    }
 
     /// <summary>
     /// Opens the store and creates a replica on it. If the store is too damaged or the disk too full for that, the
     /// replica gets a placeholder. The previous replica must have been stopped, and its store disposed.
     /// </summary>
     /// <param name="createReplica">Calls the replica's constructor with the arguments given to it.</param>
+    /// <param name="backups">The cluster's backups, for a recovery; null if it has none.</param>
     /// <exception cref="StorageException">The store cannot be used, and only the operator can change that.</exception>
     public TReplica Open<TReplica>(
         ReplicaOptions options,
         Random random,
         ILogger log,
-        Func<ReplicaOptions, NodeStore, StoreHealth, TReplica> createReplica)
+        Func<ReplicaOptions, NodeStore, StoreHealth, TReplica> createReplica,
+        IBackupTarget? backups = null)
     {
         _log = log;
         var previous = _health;
@@ -70,9 +82,13 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
                 previous = null;
             }
 
-            if (Interlocked.Exchange(ref _recovery, null) is { } recovery)
+            if (Interlocked.Exchange(ref _recovery, null) is var (recovery, usesBackups))
             {
-                Recover(recovery, options.NodeId, random);
+                var needsBackups = usesBackups && backups is not null && recovery.SourceId == options.NodeId;
+                if (!needsBackups || TryCatchUp(recovery.OldClusterId, backups!))
+                {
+                    Recover(recovery, options.NodeId, random);
+                }
             }
 
             // Damage that has halted even a replica that was prepared for it would halt the next one as well.
@@ -151,6 +167,30 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
     private static partial void LogRecovered(
         ILogger logger, string oldClusterId, long index, string newClusterId, string sourceId);
 
+    [LoggerMessage(4203, LogLevel.Error, "Stayed in the old cluster, because its backups cannot be read: {Reason}")]
+    private static partial void LogCatchUpFailed(ILogger logger, string reason);
+
+    private bool TryCatchUp(string clusterId, IBackupTarget backups)
+    {
+        using var store = directory.Open(isDamaged: false);
+        try
+        {
+            if (store.Log.HardState.ClusterId == clusterId)
+            {
+                // The node is being built, so nothing else runs, and no thread waits for this one.
+                new ArchiveCatchUp(backups, clusterId).RunAsync(store, CancellationToken.None).GetAwaiter().GetResult();
+            }
+
+            return true;
+        }
+        catch (Exception e) when (e is IOException or StorageException)
+        {
+            _recoveryFailure = e.Message;
+            LogCatchUpFailed(_log, e.Message);
+            return false;
+        }
+    }
+
     private void Recover(ClusterRecovery recovery, string nodeId, Random random)
     {
         using var store = directory.Open(isDamaged: false);
@@ -183,4 +223,6 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
         _hasReachedRebuildLimit |= _recentRebuilds.Count >= MaxRebuilds;
         return !_hasReachedRebuildLimit;
     }
+
+    private sealed record RecoveryRequest(ClusterRecovery Recovery, bool UsesBackups);
 }

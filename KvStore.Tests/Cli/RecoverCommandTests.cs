@@ -41,6 +41,8 @@ public sealed class RecoverCommandTests(ITestOutputHelper output) : IAsyncLifeti
         Assert.Matches("is lost, even if it was acknowledged", plan);
         output.WriteLine(plan);
         Assert.Matches("follower2 does not answer", (await RunAsync("recover --stopped leader,follower1")).Error);
+        (await RunAsync("recover --stopped leader,follower1,follower2,far")).AssertError(1, "but it is running");
+        (await RunAsync("recover --stopped leader,follower1,follower2,db4")).AssertError(1, "but the members are");
         (await RunAsync("recover --stopped leader,follower1,follower2")).AssertSuccess();
         Assert.Equal("+OK", await proxy.ExecuteAsync("SET after new"));
 

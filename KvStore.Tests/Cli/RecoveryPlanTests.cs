@@ -56,6 +56,10 @@ public sealed class RecoveryPlanTests
     }
 
     [Fact]
+    public void A_voter_is_preferred_to_a_read_replica_with_the_same_log() =>
+        Assert.Equal("b", Plan(Node("a", last: 10) with { IsVoter = false }, Node("b", last: 10)).Source.Id);
+
+    [Fact]
     public void A_damaged_survivor_is_not_the_source() =>
         Assert.Equal("a", Plan(Node("a", last: 10), Node("b", last: 12) with { Problem = "Damaged." }).Source.Id);
 

@@ -77,13 +77,10 @@ public sealed class BackupRestorer(
     {
         var snapshotBytes = snapshot.SizeBytes;
         _totalBytes = snapshotBytes + PlanReplay(snapshot.Index).Sum(segment => segment.Source.SizeBytes);
-        var parts = await snapshot.ReadPartNamesAsync(target, cancellationToken);
-        var validator = new BackupValidator(snapshot.Index, parts.Count);
-        await foreach (var (position, content) in target.ReadAllVerifiedAsync(parts, cancellationToken).Index())
+        await foreach (var chunk in snapshot.ReadChunksAsync(target, cancellationToken))
         {
-            var chunk = VerifiedObjects.Decode(parts[position], () => validator.ReadChunk(content));
             _store.AddChunk(chunk);
-            ReportProgress(snapshotBytes * (chunk.Number + 1) / parts.Count);
+            ReportProgress(chunk.IsLast ? snapshotBytes : snapshotBytes * (chunk.Number + 1) / snapshot.Objects.Count);
         }
     }
 

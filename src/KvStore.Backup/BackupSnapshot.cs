@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using KvStore.Storage;
 
@@ -76,6 +77,19 @@ public sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
         }
 
         return await ReadManifestAsync(target, Manifest!, cancellationToken);
+    }
+
+    /// <summary>Downloads, decodes and checks the parts in order.</summary>
+    /// <inheritdoc cref="VerifiedObjects.ReadVerifiedAsync" path="/exception"/>
+    internal async IAsyncEnumerable<SnapshotChunk> ReadChunksAsync(
+        IBackupTarget target, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        var parts = await ReadPartNamesAsync(target, cancellationToken);
+        var validator = new BackupValidator(Index, parts.Count);
+        await foreach (var (position, content) in target.ReadAllVerifiedAsync(parts, cancellationToken).Index())
+        {
+            yield return VerifiedObjects.Decode(parts[position], () => validator.ReadChunk(content));
+        }
     }
 
     internal string GetPartStem(int number) => string.Create(CultureInfo.InvariantCulture, $"{Folder}part-{number:D6}");

@@ -244,6 +244,10 @@ public sealed class NodeClient(HttpMessageInvoker http)
     public Task<SurvivorInfo> GetSurvivorAsync(Uri node, CancellationToken cancellationToken) =>
         SendAsync<SurvivorInfo>(Get(node, "/admin/recovery"), StatusTimeout, cancellationToken);
 
+    /// <summary>Gets how far the backups continue a node's log. The node lists and reads them for that.</summary>
+    public Task<ArchiveInfo> GetArchiveAsync(Uri node, CancellationToken cancellationToken) =>
+        SendAsync<ArchiveInfo>(Get(node, "/admin/recovery/archive"), TransferTimeout, cancellationToken);
+
     /// <summary>Tells a node to move to a new cluster. It does so right after its response.</summary>
     public Task<AdminInfo> RecoverAsync(Uri node, RecoveryBody recovery, CancellationToken cancellationToken) =>
         SendAsync<AdminInfo>(Post(node, "/admin/recovery", recovery), OperationTimeout, cancellationToken);

@@ -30,8 +30,7 @@ public sealed class StoreRestorer(NodeStore store)
         if (chunk.Number == 0)
         {
             StoredFormat.ThrowIfTooNew(chunk.Format, "The snapshot");
-            var starts = chunk.Terms.Chunk(2).Select(pair => new TermStart(pair[0], pair[1]));
-            _terms = LogTerms.From(starts).Truncate(chunk.Index);
+            _terms = chunk.GetTerms();
             _format = chunk.Format;
             TimeMs = chunk.TimeMs;
             store.SetRestoring(true);

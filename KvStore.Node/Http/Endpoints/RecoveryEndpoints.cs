@@ -1,8 +1,10 @@
+using KvStore.Backup;
 using KvStore.Client;
 using KvStore.Node.Configuration;
 using KvStore.Node.Integrity;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
+using KvStore.Storage;
 using KvStore.Transport;
 
 namespace KvStore.Node.Http;
@@ -18,19 +20,50 @@ internal static class RecoveryEndpoints
         admin.MapGet("/recovery", GetAsync)
             .WithSummary("Get what this node could contribute to a recovery from the loss of a majority")
             .Produces<SurvivorInfo>();
+        admin.MapGet("/recovery/archive", GetArchiveAsync)
+            .WithSummary("Get how far the backups continue this node's log")
+            .Produces<ArchiveInfo>();
         admin.MapPost("/recovery", RecoverAsync)
             .WithSummary("Move this node to a new cluster, because its own has lost its majority for good")
             .WithJsonBody<RecoveryBody>()
             .Produces<AdminInfo>(StatusCodes.Status202Accepted);
     }
 
-    private static async Task<IResult> GetAsync(ReplicationLoop loop, PeerNetwork network, NodeOptions options) =>
-        JsonResponse.Create(await loop.QueryAsync(replica => Describe(replica, network, options)));
+    private static async Task<IResult> GetAsync(
+        ReplicationLoop loop, PeerNetwork network, StoreSupervisor supervisor, NodeOptions options)
+    {
+        var self = await loop.QueryAsync(replica => Describe(replica, network, options));
+        return JsonResponse.Create(self with { RecoveryFailure = supervisor.RecoveryFailure });
+    }
+
+    private static async Task<IResult> GetArchiveAsync(HttpContext context, NodeStatus node, NodeOptions options)
+    {
+        if (options.Backup?.Target is not { } target || node.Current is not { ClusterId: { } clusterId } status)
+        {
+            return JsonResponse.Create(new ArchiveInfo(Location: null));
+        }
+
+        try
+        {
+            var catchUp = new ArchiveCatchUp(target, clusterId);
+            var end = await catchUp.FindEndAsync(status.CommitIndex, context.RequestAborted);
+            return JsonResponse.Create(new ArchiveInfo(
+                target.Location,
+                end?.Position.Term ?? 0,
+                end?.Position.Index ?? 0,
+                end?.Time.UtcDateTime));
+        }
+        catch (Exception e) when (e is IOException or StorageException)
+        {
+            return ApiProblem.Unavailable(e.Message);
+        }
+    }
 
     private static async Task<IResult> RecoverAsync(
         HttpContext context, ReplicationLoop loop, PeerNetwork network, StoreSupervisor supervisor, NodeOptions options)
     {
-        var recovery = await JsonBodyReader.ReadAsync(context, body => ReadRecovery(body, options));
+        var (recovery, ignoresBackups) = await JsonBodyReader.ReadAsync(
+            context, body => (ReadRecovery(body, options), ReadIgnoresBackups(body)));
         var self = await loop.QueryAsync(replica => Describe(replica, network, options));
         if (self.ClusterId != recovery.NewClusterId) // Otherwise the request is a repetition.
         {
@@ -39,7 +72,7 @@ internal static class RecoveryEndpoints
                 return new ApiProblem(StatusCodes.Status409Conflict, $"{objection} Nothing was changed.");
             }
 
-            supervisor.RequestRecovery(recovery);
+            supervisor.RequestRecovery(recovery, usesBackups: !ignoresBackups);
         }
 
         return JsonResponse.Create(new AdminInfo("recovers", options.NodeId), StatusCodes.Status202Accepted);
@@ -108,6 +141,9 @@ internal static class RecoveryEndpoints
             : throw new ApiException(
                 new ApiProblem(StatusCodes.Status422UnprocessableEntity, "Each survivor must be named only once."));
     }
+
+    private static bool ReadIgnoresBackups(JsonBodyReader body) =>
+        body.Has("ignores_backups") && body.ReadBoolean("ignores_backups") == true;
 
     private static Member ReadOther(JsonBodyReader item, NodeOptions options)
     {

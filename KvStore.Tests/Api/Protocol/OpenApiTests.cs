@@ -89,6 +89,7 @@ public sealed class OpenApiTests(TestCluster cluster, OpenApiTests.Fixture fixtu
                 "/admin/read-replicas",
                 "/admin/recovery", // GET
                 "/admin/recovery", // POST
+                "/admin/recovery/archive",
                 "/admin/replication/{follower}/pause",
                 "/admin/replication/{follower}/resume",
                 "/admin/scrub", // GET

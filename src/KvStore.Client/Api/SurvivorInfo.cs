@@ -37,6 +37,9 @@ public sealed record SurvivorInfo(
     /// <summary>The node's shard; null without shards.</summary>
     public string? Shard { get; init; }
 
+    /// <summary>Why the last request to recover has left the node in its old cluster; null if none has.</summary>
+    public string? RecoveryFailure { get; init; }
+
     /// <summary>The term and index of the last entry. The higher pair belongs to the more recent log.</summary>
     [JsonIgnore]
     public (long Term, long Index) LastPosition => (GetTerm(LastIndex), LastIndex);
@@ -45,8 +48,20 @@ public sealed record SurvivorInfo(
     public bool HasCommittedEntriesOf(SurvivorInfo other) =>
         other.CommitIndex <= LastIndex && GetTerm(other.CommitIndex) == other.GetTerm(other.CommitIndex);
 
+    /// <summary>Returns whether the backups have entries that this log lacks.</summary>
+    public bool IsBehind(ArchiveInfo archive) =>
+        archive.LastIndex > LastIndex || (archive.LastIndex > 0 && GetTerm(archive.LastIndex) != archive.LastTerm);
+
     private long GetTerm(long index) => Terms.LastOrDefault(term => term.FirstIndex <= index)?.Term ?? 0;
 }
+
+/// <summary>The response to <c>GET /admin/recovery/archive</c>: how far the backups continue a node's log.</summary>
+/// <param name="Location">The node's <c>BACKUP_URL</c>; null if it has none.</param>
+/// <param name="LastTerm">The term of the last entry that the node can get from there.</param>
+/// <param name="LastIndex">The index of that entry; 0 if there is none after the node's commit index.</param>
+/// <param name="LastEntryTime">When that entry was written, in UTC.</param>
+public sealed record ArchiveInfo(
+    string? Location, long LastTerm = 0, long LastIndex = 0, DateTime? LastEntryTime = null);
 
 /// <summary>A term of a log, and the index of its first entry.</summary>
 public sealed record TermInfo(long Term, long FirstIndex);
@@ -57,4 +72,9 @@ public sealed record TermInfo(long Term, long FirstIndex);
 /// <param name="Source">The ID of the survivor whose log the new cluster keeps.</param>
 /// <param name="Others">The other members of the new cluster, as voters and read replicas; null for none.</param>
 public sealed record RecoveryBody(
-    string ClusterId, string NewClusterId, string Source, IReadOnlyList<MemberInfo>? Others);
+    string ClusterId, string NewClusterId, string Source, IReadOnlyList<MemberInfo>? Others)
+{
+    /// <summary>Whether the source goes on without the entries that only the backups have.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IgnoresBackups { get; init; }
+}

@@ -36,6 +36,11 @@ public sealed class RecoveryClient(ClusterClient cluster)
         return await Task.WhenAll(_addresses.Keys.Select(id => GetSurvivorAsync(id, cancellationToken)));
     }
 
+    /// <summary>Asks a survivor how far the backups continue its log.</summary>
+    /// <exception cref="NodeException">The survivor cannot read them.</exception>
+    public Task<ArchiveInfo> GetArchiveAsync(SurvivorInfo survivor, CancellationToken cancellationToken) =>
+        cluster.Nodes.GetArchiveAsync(_addresses[survivor.Id], cancellationToken);
+
     /// <summary>Moves the survivors to the new cluster, and returns once the source leads it.</summary>
     /// <param name="plan">A plan for the result of <see cref="FindSurvivorsAsync"/>.</param>
     /// <param name="cancellationToken">Stops waiting. A new plan then continues the recovery.</param>
@@ -81,9 +86,16 @@ public sealed class RecoveryClient(ClusterClient cluster)
         for (var waited = Stopwatch.StartNew(); waited.Elapsed < MoveTimeout;)
         {
             await Task.Delay(PollInterval, cancellationToken);
-            if (await NodeResponse.PollAsync(cluster.Nodes, [address], cancellationToken) is [var node]
-                && node.Info.ClusterId == request.NewClusterId
-                && (node.LeaderId is not null || node.Info.Id != request.Source))
+            if (await NodeResponse.PollAsync(cluster.Nodes, [address], cancellationToken) is not [var node])
+            {
+                continue;
+            }
+
+            if (node.Info.ClusterId != request.NewClusterId)
+            {
+                await ThrowIfFailedAsync(address, cancellationToken);
+            }
+            else if (node.LeaderId is not null || node.Info.Id != request.Source)
             {
                 return;
             }
@@ -91,5 +103,25 @@ public sealed class RecoveryClient(ClusterClient cluster)
 
         throw new NodeException(
             $"The node at {address} has not moved to the new cluster. See its log, and repeat the command.");
+    }
+
+    private async Task ThrowIfFailedAsync(Uri address, CancellationToken cancellationToken)
+    {
+        SurvivorInfo node;
+        try
+        {
+            node = await cluster.Nodes.GetSurvivorAsync(address, cancellationToken);
+        }
+        catch (NodeException e) when (e.IsTransient)
+        {
+            return; // It has begun to reopen its store.
+        }
+
+        if (node.RecoveryFailure is { } failure)
+        {
+            throw new NodeException(
+                $"{node.Id} has not been recovered, because it cannot catch up with the backups. {failure} Repeat the "
+                + $"command, or add --ignore-backups to give up the writes after entry {node.LastIndex}.");
+        }
     }
 }

@@ -32,10 +32,11 @@ public sealed record RecoveryPlan(
     /// <exception cref="NodeException">The cluster must not or cannot be recovered. The message says why.</exception>
     public static RecoveryPlan Create(IReadOnlyList<SurvivorInfo> nodes, string? sourceId, Guid newClusterId)
     {
-        // A surviving leader comes first in its term, because its log can still grow, and even commit.
+        // A surviving leader comes first in its term, because its log can still grow, and even commit. Among equal
+        // logs a voter's comes first, because the source becomes a voter, and a read replica is often far away.
         var withData = nodes
             .Where(node => node.LastIndex > 0)
-            .OrderByDescending(node => (node.LastPosition.Term, node.IsLeader, node.LastIndex))
+            .OrderByDescending(node => (node.LastPosition.Term, node.IsLeader, node.LastIndex, node.IsVoter))
             .ToList();
         if (withData is not [var latest, ..])
         {
@@ -80,7 +81,32 @@ public sealed record RecoveryPlan(
             source.LastPosition == usable[0].LastPosition && lostVoterCount <= latest.WriteQuorum);
     }
 
-    /// <summary>Checks the operator's confirmation.</summary>
+    /// <summary>Checks the names in the operator's confirmation.</summary>
+    /// <param name="stoppedIds">The members that the operator knows to be stopped.</param>
+    /// <param name="nodes">The reports of all nodes that answer.</param>
+    /// <exception cref="NodeException">One of them runs, or is no member.</exception>
+    public static void ThrowIfMisnamed(IEnumerable<string> stoppedIds, IReadOnlyList<SurvivorInfo> nodes)
+    {
+        var memberIds = nodes.SelectMany(node => node.Members).Select(member => member.Id).Distinct().ToList();
+        foreach (var id in stoppedIds)
+        {
+            if (nodes.Any(node => node.Id == id))
+            {
+                throw new NodeException(
+                    $"You have named {id} as stopped, but it is running. Stop it, or leave it out so that it takes "
+                    + "part. Nothing was changed.");
+            }
+
+            if (!memberIds.Contains(id))
+            {
+                throw new NodeException(
+                    $"You have named '{id}' as stopped, but the members are {string.Join(", ", memberIds)}. Check "
+                    + "that this is the cluster that you mean. Nothing was changed.");
+            }
+        }
+    }
+
+    /// <summary>Checks that the operator's confirmation is complete.</summary>
     /// <param name="stoppedIds">The members that the operator knows to be stopped.</param>
     /// <exception cref="NodeException">Another member is missing too.</exception>
     public void ThrowUnlessStopped(IEnumerable<string> stoppedIds)

@@ -23,13 +23,19 @@ internal sealed class RecoverCommand : ClusterCommand
         HelpName = "node-ids",
     };
 
+    private readonly Option<bool> _ignoreBackups = new("--ignore-backups")
+    {
+        Description = "Go on without the writes that only the backups have, as when those are lost too.",
+    };
+
     public RecoverCommand(CliContext context)
         : base("recover", "Make a new cluster of the survivors, after half of the voters or more are lost.", context)
     {
         Epilog = """
             Shows the survivors' positions, and what may be lost. Any survivor will do, a read
-            replica too, and no data is copied. If the others are only cut off and still run,
-            they go on serving their clients, and you get two clusters that disagree.
+            replica too. It first takes from the backups the writes that it lacks. If the
+            others are only cut off and still run, they go on serving their clients, and you
+            get two clusters that disagree.
 
             Examples:
               kvstore recover --node http://far1:8000
@@ -38,7 +44,7 @@ internal sealed class RecoverCommand : ClusterCommand
         ExitCodes[ExitCode.Success] = "The new cluster has a leader.";
         ExitCodes[ExitCode.Failure] = "The cluster is not lost, cannot be recovered, or a node did not move in time.";
         ExitCodes[ExitCode.ProblemsFound] = "The cluster can be recovered, and --stopped is missing.";
-        AddOptions(_from, _stopped);
+        AddOptions(_from, _stopped, _ignoreBackups);
     }
 
     protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
@@ -46,11 +52,17 @@ internal sealed class RecoverCommand : ClusterCommand
         var recovery = new RecoveryClient(CreateClient());
         var survivors = await recovery.FindSurvivorsAsync(cancellationToken);
         var plan = RecoveryPlan.Create(survivors, Parsed.GetValue(_from), Guid.NewGuid());
-        var stoppedIds = Parsed.GetValue(_stopped)?.Split(',', StringSplitOptions.TrimEntries);
+        plan = plan with { Request = plan.Request with { IgnoresBackups = Parsed.GetValue(_ignoreBackups) } };
+        var archive = await FindArchiveAsync(recovery, plan, cancellationToken);
+        var stopped = Parsed.GetValue(_stopped);
+        var stoppedIds = stopped == NoMembers && plan.Missing.All(member => member.Id != NoMembers)
+            ? []
+            : stopped?.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+        RecoveryPlan.ThrowIfMisnamed(stoppedIds ?? [], survivors);
         var isConfirmed = stoppedIds is not null;
         if (!IsJson)
         {
-            WritePlan(Context.Output, plan, survivors);
+            WritePlan(Context.Output, plan, survivors, archive);
         }
 
         if (stoppedIds is not null)
@@ -65,7 +77,10 @@ internal sealed class RecoverCommand : ClusterCommand
             OldClusterId = plan.Request.ClusterId,
             ClusterId = isConfirmed ? plan.Request.NewClusterId : null,
             plan.Request.Source,
-            plan.Source.LastIndex,
+            LastIndex = archive is not null && plan.Source.IsBehind(archive)
+                ? archive.LastIndex
+                : plan.Source.LastIndex,
+            Archive = archive,
             plan.HasEnoughVoters,
             Missing = plan.Missing.Select(member => member.Id),
             LeftOut = plan.LeftOut.Select(node => node.Id),
@@ -75,7 +90,26 @@ internal sealed class RecoverCommand : ClusterCommand
         return isConfirmed ? ExitCode.Success : ExitCode.ProblemsFound;
     }
 
-    private static void WritePlan(TextWriter output, RecoveryPlan plan, SurvivorInfo[] survivors)
+    // Returns null if the backups play no part.
+    private static async Task<ArchiveInfo?> FindArchiveAsync(
+        RecoveryClient recovery, RecoveryPlan plan, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return plan.IsStarted || plan.Request.IgnoresBackups
+                ? null
+                : await recovery.GetArchiveAsync(plan.Source, cancellationToken);
+        }
+        catch (NodeException e)
+        {
+            throw new CliException(
+                $"{plan.Source.Id} cannot read the backups, which may have writes that it lacks. {e.Message} Nothing "
+                + "was changed. Repeat the command when they are back, or add --ignore-backups.",
+                e);
+        }
+    }
+
+    private static void WritePlan(TextWriter output, RecoveryPlan plan, SurvivorInfo[] survivors, ArchiveInfo? archive)
     {
         var rows = plan.Members
             .Select(member => member.Id)
@@ -83,7 +117,7 @@ internal sealed class RecoverCommand : ClusterCommand
             .Select(id => FormatRow(plan, id, Array.Find(survivors, node => node.Id == id)));
         TextTable.Write(output, [["NODE", "ZONE", "ROLE", "LAST ENTRY", "WRITTEN AT", "COMMITTED", "PLAN"], .. rows]);
         output.WriteLine();
-        output.WriteLine(DescribeLoss(plan));
+        output.WriteLine(DescribeLoss(plan, archive));
         if (plan.LeftOut.Count > 0)
         {
             output.WriteLine(
@@ -117,7 +151,7 @@ internal sealed class RecoverCommand : ClusterCommand
     private static string FormatTime(DateTime time) =>
         time.ToString("yyyy-MM-dd HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 
-    private static string DescribeLoss(RecoveryPlan plan)
+    private static string DescribeLoss(RecoveryPlan plan, ArchiveInfo? archive)
     {
         var source = plan.Source;
         if (plan.IsStarted)
@@ -125,8 +159,18 @@ internal sealed class RecoverCommand : ClusterCommand
             return $"{source.Id} has already been recovered, and other survivors have yet to follow it.";
         }
 
-        var time = source.LastEntryTime is { } written ? $", written at {FormatTime(written)}," : "";
-        var loss = $"Any write after entry {source.LastIndex}{time} is lost";
+        var isBehind = archive is not null && source.IsBehind(archive);
+        var backups = archive switch
+        {
+            null => "The backups are ignored.",
+            { Location: null } => $"{source.Id} has no BACKUP_URL, so it cannot take writes from any backups.",
+            _ when isBehind => $"The backups in {archive.Location} are ahead, and {source.Id} catches up with them.",
+            _ => $"The backups in {archive.Location} have no write that {source.Id} lacks.",
+        };
+        var lastIndex = isBehind ? archive!.LastIndex : source.LastIndex;
+        var lastTime = isBehind ? archive!.LastEntryTime : source.LastEntryTime;
+        var time = lastTime is { } written ? $", written at {FormatTime(written)}," : "";
+        var loss = $"{backups}{Environment.NewLine}Any write after entry {lastIndex}{time} is lost";
         return plan.HasEnoughVoters
             ? $"{loss}. Too few voters are missing to have acknowledged one, unless they have lowered the write quorum "
                 + $"of {source.WriteQuorum} or changed the members without the survivors."

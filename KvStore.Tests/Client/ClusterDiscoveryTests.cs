@@ -24,6 +24,35 @@ public sealed class ClusterDiscoveryTests
     }
 
     [Fact]
+    public void The_old_leader_of_a_recovered_cluster_is_not_chosen_although_it_answers_first()
+    {
+        var discovery = Create(nodes: "a=http://a,new=http://new", seeksSuccessor: true);
+        discovery.Record(Url("new"), report: null);
+
+        Leads(discovery, "a", term: 1, "a far");
+        discovery.Record(Url("far"), report: null);
+        Assert.Null(discovery.LeaderAddress);
+
+        discovery.Record(Url("new"), Successor);
+        Leads(discovery, "a", term: 1, "a far");
+        Assert.Equal(Url("new"), discovery.LeaderAddress);
+    }
+
+    [Fact]
+    public void A_successor_is_sought_at_the_seeds_while_a_member_is_missing()
+    {
+        var discovery = Create(nodes: "a=http://a,new=http://new", seeksSuccessor: true);
+        Leads(discovery, "a", term: 1, "a far");
+        discovery.Record(Url("far"), report: null);
+        discovery.Record(Url("new"), report: null);
+        Assert.Equal(Url("a"), discovery.LeaderAddress);
+        Assert.Equal("a far new", Polled(discovery));
+
+        Follows(discovery, "far", term: 1, "a far");
+        Assert.Equal("a far", Polled(discovery));
+    }
+
+    [Fact]
     public void Finds_a_leader_that_only_a_follower_has_heard_of()
     {
         var discovery = Create(nodes: "a=http://a,b=http://b");
@@ -175,12 +204,15 @@ public sealed class ClusterDiscoveryTests
         Assert.Contains(expected, error.Message, StringComparison.Ordinal);
     }
 
-    private static ClusterDiscovery Create(string? nodes = null, string? join = null)
+    private static NodeReport Successor =>
+        Report("new", term: 9, isLeader: true, "new") with { ClusterId = "recovered", FormerClusterIds = ["c"] };
+
+    private static ClusterDiscovery Create(string? nodes = null, string? join = null, bool seeksSuccessor = false)
     {
         var settings = new SettingsReader(name => name == "NODES" ? nodes : join);
         var seeds = ClusterSeeds.Read(settings);
         settings.ThrowIfInvalid();
-        return new ClusterDiscovery(seeds);
+        return new ClusterDiscovery(seeds) { SeeksSuccessor = seeksSuccessor };
     }
 
     private static Uri Url(string host) => new($"http://{host}");

@@ -18,6 +18,7 @@ public sealed class ClusterDiscovery
     private TaskCompletionSource _targetsChanged = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private NodeReport? _lastLeader; // The latest report of the leader with the highest term so far.
     private Target? _leader;
+    private bool _isClusterChecked; // Whether every address has been asked since _lastLeader's cluster appeared.
 
     /// <summary>Starts a search at the seeds.</summary>
     public ClusterDiscovery(ClusterSeeds seeds)
@@ -26,8 +27,15 @@ public sealed class ClusterDiscovery
         UpdateTargets();
     }
 
+    /// <summary>
+    /// Whether to make sure that the cluster has no successor. The old voters of a recovered cluster can answer first,
+    /// so a cluster has no <see cref="LeaderAddress"/> until each seed and member has answered or failed. The seeds are
+    /// also polled for as long as a member is missing, because that may be the survivor.
+    /// </summary>
+    public bool SeeksSuccessor { get; init; }
+
     /// <summary>The address of the node that claims to lead in the highest term, or null if none does.</summary>
-    public Uri? LeaderAddress => Read(() => _leader?.Address);
+    public Uri? LeaderAddress => Read(() => SeeksSuccessor && !_isClusterChecked ? null : _leader?.Address);
 
     /// <summary>The addresses that are to be polled now.</summary>
     public IReadOnlyList<Uri> Addresses => Read(() => _targets.Keys.ToList());
@@ -63,6 +71,7 @@ public sealed class ClusterDiscovery
                 return;
             }
 
+            var knownClusterId = _lastLeader?.ClusterId;
             target.Answer = report;
             target.LastAnswer = report ?? target.LastAnswer;
             ForgetFormerClusters(report);
@@ -77,7 +86,20 @@ public sealed class ClusterDiscovery
                 _lastLeader = leader;
             }
 
+            if (_lastLeader?.ClusterId != knownClusterId)
+            {
+                // A node that has failed earlier may have started together with this leader.
+                _isClusterChecked = false;
+                _targets.Values.ToList().ForEach(other => other.IsChecked = other.Answer is not null);
+            }
+
+            target.IsChecked = true;
             UpdateTargets();
+            if (!_isClusterChecked && _targets.Values.All(other => other.IsChecked))
+            {
+                _isClusterChecked = true;
+                UpdateTargets();
+            }
         }
     }
 
@@ -209,6 +231,20 @@ public sealed class ClusterDiscovery
                 Want(ChooseAddress(member), member.Id);
             }
 
+            WantSeeds();
+        }
+        else if (SeeksSuccessor && (!_isClusterChecked || !GetMembers(_lastLeader).All(IsAnswering)))
+        {
+            WantSeeds();
+        }
+
+        SetTargets(wanted);
+
+        bool IsAnswering(MemberInfo member) => _targets.Values.Any(
+            target => target.Answer?.Id == member.Id && target.Answer.ClusterId == _lastLeader?.ClusterId);
+
+        void WantSeeds()
+        {
             foreach (var node in _seeds.Nodes)
             {
                 Want(node.Address, node.Id);
@@ -219,8 +255,6 @@ public sealed class ClusterDiscovery
                 Want(url, nodeId: null);
             }
         }
-
-        SetTargets(wanted);
 
         void Want(Uri? address, string? nodeId)
         {
@@ -263,6 +297,9 @@ public sealed class ClusterDiscovery
 
         /// <summary>The result of the latest poll that succeeded.</summary>
         public NodeReport? LastAnswer { get; set; }
+
+        /// <summary>Whether the node has had the chance to name a successor of the leader's cluster.</summary>
+        public bool IsChecked { get; set; }
 
         public TaskCompletionSource Obsolete { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
     }

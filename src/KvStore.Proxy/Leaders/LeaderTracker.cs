@@ -33,7 +33,7 @@ internal sealed class LeaderTracker(
     private readonly HttpMessageInvoker _http = new(CreateHandler(options));
     private readonly PlainTextGuard _guard = new(options.Seeds.Addresses);
     private readonly Lock _gate = new();
-    private readonly ClusterDiscovery _discovery = new(options.Seeds);
+    private readonly ClusterDiscovery _discovery = new(options.Seeds) { SeeksSuccessor = true };
     private readonly Channel<NodeClaim> _newFollowers = Channel.CreateBounded<NodeClaim>(capacity: 32);
     private readonly HashSet<Uri> _started = []; // Have led or followed since their last failed poll.
 

@@ -38,6 +38,7 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
     private long _rebuildCount;
     private RecoveryRequest? _recovery;
     private volatile string? _recoveryFailure;
+    private volatile bool _isReopenRequested;
     private bool _hasReachedRebuildLimit; // Lasts until the process ends, however often the store is reopened.
 
     /// <summary>The number of damaged stores that this process has set aside. Thread-safe.</summary>
@@ -45,6 +46,9 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
 
     /// <summary>Why the last recovery has left the store in its old cluster; null if none has. Thread-safe.</summary>
     public string? RecoveryFailure => _recoveryFailure;
+
+    /// <summary>Makes <see cref="Poll"/> ask for the store to be reopened. Thread-safe.</summary>
+    public void RequestReopen() => _isReopenRequested = true;
 
     /// <summary>Has the store reopened as part of a new cluster. Thread-safe.</summary>
     /// <param name="usesBackups">Whether the source first takes from the backups what its log lacks.</param>
@@ -69,6 +73,7 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
         IBackupTarget? backups = null)
     {
         _log = log;
+        _isReopenRequested = false;
         var previous = _health;
         var damage = previous?.Damage;
         DiskFullException? diskFull = null;
@@ -146,7 +151,7 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
         var uptime = time.GetElapsedTime(_openedAt);
         return health.Failure switch
         {
-            _ when health.MayRebuild || Volatile.Read(ref _recovery) is not null => true,
+            _ when health.MayRebuild || _isReopenRequested || Volatile.Read(ref _recovery) is not null => true,
             DiskFullException => uptime >= _reopenDelay && directory.HasRoom(),
             CorruptionException => uptime >= _reopenDelay,
             _ => _state == StoreState.Placeholder && uptime >= PlaceholderPeriod,

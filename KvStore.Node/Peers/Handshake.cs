@@ -5,6 +5,9 @@ namespace KvStore.Node.Peers;
 /// <summary>What a node says about itself in the headers of an upgrade request or of its response.</summary>
 internal sealed record Handshake
 {
+    /// <summary>In a refusal, the ID of the cluster that has been recovered from the sender's.</summary>
+    public const string SuccessorHeader = "KvStore-Successor";
+
     private const string FromHeader = "KvStore-From";
     private const string ToHeader = "KvStore-To";
     private const string NodesHeader = "KvStore-Nodes";

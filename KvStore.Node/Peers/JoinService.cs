@@ -99,7 +99,8 @@ internal sealed partial class JoinService(
         try
         {
             var info = await _client.GetInfoAsync(url, isLoadBalancer: false, stoppingToken);
-            if (info.ClusterId is { } otherClusterId && otherClusterId != clusterId)
+            var isFormer = status.Current.FormerClusterIds?.Contains(info.ClusterId) == true; // It must not be joined.
+            if (info.ClusterId is { } otherClusterId && otherClusterId != clusterId && !isFormer)
             {
                 var name = url.GetLeftPart(UriPartial.Authority);
                 LogOtherCluster(logger, options.NodeId, clusterId, name, otherClusterId);

@@ -30,14 +30,30 @@ internal sealed class PeerAcceptor(
     /// <param name="upgrade">Sends the response, and returns the connection.</param>
     /// <returns>
     /// Null once an accepted connection has closed; otherwise the refusal. Its status is 503 if the request can succeed
-    /// later, and 410 if another node has the sender's ID.
+    /// later, and 410 if another node has the sender's ID, or the sender's cluster has been recovered.
     /// </returns>
     public async Task<ApiProblem?> AcceptAsync(HttpContext context, bool hasSecret, Func<Task<IDuplexPipe>> upgrade)
     {
         var request = Handshake.Read(name => context.Request.Headers[name]);
         var member = peers.Find(request.From) is { IsMember: true } known ? known : null;
+        var identityError = ValidateIdentity(request, hasSecret);
+
+        // A member that is not connected can be a survivor that has yet to be moved. The answer grants nothing, so the
+        // sender needs no certificate for an address that this node has forgotten.
+        if (identityError is null
+            && member is not { Connection: null }
+            && nodeStatus.Current is { FormerClusterIds: { } formerIds } status
+            && formerIds.Contains(request.ClusterId))
+        {
+            context.Response.Headers[Handshake.SuccessorHeader] = status.ClusterId;
+            return new ApiProblem(
+                StatusCodes.Status410Gone,
+                $"Cluster {request.ClusterId} has been recovered without {request.From}, and {options.NodeId} belongs "
+                + $"to its successor {status.ClusterId}.");
+        }
+
         var error = ValidateCertificate(context, request, member)
-            ?? ValidateIdentity(request, hasSecret)
+            ?? identityError
             ?? handshaker.ValidateFormat(request, request.From)
             ?? handshaker.ValidateCluster(request, request.From)
             ?? handshaker.ValidateNodeList(request);

@@ -5,8 +5,10 @@ using System.Net.Sockets;
 using System.Security.Authentication;
 using KvStore.Client;
 using KvStore.Node.Configuration;
+using KvStore.Node.Integrity;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
+using KvStore.Storage;
 using KvStore.Transport;
 
 namespace KvStore.Node.Peers;
@@ -18,6 +20,7 @@ internal sealed class PeerDialer(
     PeerDirectory peers,
     PeerConnectionManager connections,
     Handshaker handshaker,
+    StoreSupervisor supervisor,
     NodeHttpClient http,
     PeerIpCache ips,
     TimeProvider time,
@@ -201,6 +204,13 @@ internal sealed class PeerDialer(
             if (response.StatusCode == HttpStatusCode.Gone)
             {
                 nodeStatus.Replacement = detail;
+            }
+
+            if (response.Headers.Contains(Handshake.SuccessorHeader))
+            {
+                connections.Isolate(TimeSpan.FromDays(1)); // It must not help to elect a leader while it stops.
+                RetirementMarker.Write(options.DataDirectory, detail);
+                supervisor.RequestReopen(); // That fails now, and the process exits with the reason.
             }
 
             var error = $"{peer.ResolvedAddress} refused the connection: {detail}";

@@ -46,19 +46,24 @@ public sealed class RecoverCommandTests(ITestOutputHelper output) : IAsyncLifeti
         (await RunAsync("recover --stopped leader,follower1,follower2")).AssertSuccess();
         Assert.Equal("+OK", await proxy.ExecuteAsync("SET after new"));
 
-        // The old voters elect a leader, which has the lost write and more entries.
+        // Out of the survivor's reach, the old voters elect a leader, which has the lost write and more entries.
+        await Replica.KillAsync();
         await _cluster.StartAndWaitAsync(Voters);
         await Eventually.IsTrueAsync(
             "the old cluster to serve", async () => await _cluster.Leader.ExecuteAsync("SET after old") == "+OK");
-        await _cluster.WaitForFollowerCauseAsync("far", "belongs to cluster");
-        (await RunAsync($"recover --stopped none --node {_cluster.Leader.Url}"))
-            .AssertError(1, "already been recovered");
-        await Replica.KillAsync();
         await proxy.WaitForHealthAsync(HttpStatusCode.ServiceUnavailable);
         await _cluster.StartAndWaitAsync(Replica);
 
         Assert.Matches("kept.*new", await proxy.ExecuteAsync("MGET early after"));
         Assert.Equal(":0", await proxy.ExecuteAsync("EXISTS late"));
+
+        // They stop once they reach the survivor, and for good.
+        Assert.DoesNotContain(0, await Task.WhenAll(Voters.Select(node => node.WaitForExitAsync())));
+        await Replica.KillAsync();
+        _cluster.Start(Voters);
+        Assert.DoesNotContain(0, await Task.WhenAll(Voters.Select(node => node.WaitForExitAsync())));
+        await _cluster.Log.WaitForAsync("To use this node again, start it with an empty DATA_DIR");
+        Assert.Empty(_cluster.Log.Find("JOIN is ignored"));
     }
 
     [Fact]

@@ -90,6 +90,14 @@ public sealed class RecoveryPlanTests
         Assert.Equal(("b", "new"), (Assert.Single(plan.Participants).Id, plan.Request.NewClusterId));
     }
 
+    [Fact]
+    public void A_cluster_is_not_recovered_twice()
+    {
+        var source = Node("a", last: 12) with { ClusterId = "new", FormerClusterIds = ["old"], Members = [Members[0]] };
+
+        AssertRefused("already been recovered", source, Node("b", last: 10));
+    }
+
     private static RecoveryPlan Plan(params SurvivorInfo[] nodes) =>
         RecoveryPlan.Create(nodes, sourceId: null, Guid.NewGuid());
 

@@ -44,6 +44,7 @@ public sealed class DataDirectory(
     /// <inheritdoc/>
     public NodeStore Open(bool isDamaged)
     {
+        RetirementMarker.ThrowIfPresent(path);
         WaitUntilStoreIsClosed();
         try
         {

@@ -103,6 +103,8 @@ internal static class NodeApplication
         services.AddSingleton<BackupService>();
         services.AddHostedService(provider => provider.GetRequiredService<BackupService>()); // It stops last.
         services.AddSingleton<PubSubRelay>();
+        services.AddSingleton<PeerQueries>();
+        services.AddHostedService(provider => provider.GetRequiredService<PeerQueries>());
         services.AddSingleton<NodeHttpClient>();
         services.AddSingleton<PeerIpCache>();
         services.AddSingleton<PeerConnectionManager>();

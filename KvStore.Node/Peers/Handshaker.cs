@@ -38,6 +38,7 @@ internal sealed class Handshaker(
             Format = options.Format,
             WrittenFormat = store.State.Visible.Format,
             KnownIps = ips.DescribeConnected(),
+            AnswersQueries = true,
         };
     }
 

@@ -193,7 +193,7 @@ internal static class MessageCodec
         }
 
         var payload = reader.UnreadSequence;
-        if (kind >= (byte)PublicationKind.Plain)
+        if (kind >= (byte)PublicationKind.Query)
         {
             var body = isShared ? payload.First : payload.ToArray();
             return new PublicationMessage(new Publication((PublicationKind)kind, fields.ToArray(), body));

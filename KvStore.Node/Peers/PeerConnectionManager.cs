@@ -2,6 +2,7 @@ using System.IO.Pipelines;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
+using KvStore.Resp;
 using KvStore.Transport;
 
 namespace KvStore.Node.Peers;
@@ -19,6 +20,7 @@ internal sealed class PeerConnectionManager(
     NodeStatus nodeStatus,
     PeerNetwork network,
     PubSubRelay relay,
+    PeerQueries queries,
     Handshaker handshaker,
     TimeProvider time,
     ILogger<PeerConnectionManager> logger) : IDisposable
@@ -100,6 +102,10 @@ internal sealed class PeerConnectionManager(
             else if (message is not PublicationMessage(var publication))
             {
                 Receive(peer, source, message);
+            }
+            else if (publication.Kind == PublicationKind.Query)
+            {
+                queries.Receive(peer, publication);
             }
             else if (peer.IsMember && !MayOvertakeOwnMessages(source))
             {

@@ -27,6 +27,7 @@ internal sealed partial class PeerQueries(
     private static readonly TimeSpan LivenessInterval = TimeSpan.FromMilliseconds(100);
 
     private readonly ConcurrentDictionary<string, Func<ReadOnlyMemory<byte>, Task<byte[]>>> _handlers = [];
+    private readonly ConcurrentDictionary<string, Delegate> _ownHandlers = []; // The same, without JSON.
     private readonly ConcurrentDictionary<(Guid Id, string PeerId), TaskCompletionSource<byte[]>> _awaited = [];
 
     private readonly Channel<(RemoteNode Sender, Publication Message)> _incoming =
@@ -39,8 +40,11 @@ internal sealed partial class PeerQueries(
     public bool HasOlderPeer => peers.Members.Any(peer => peer.AnswersQueries == false);
 
     /// <summary>Sets how this node answers a question. The function must not block.</summary>
-    public void Handle<TRequest, TAnswer>(PeerQuery<TRequest, TAnswer> query, Func<TRequest, Task<TAnswer>> answer) =>
+    public void Handle<TRequest, TAnswer>(PeerQuery<TRequest, TAnswer> query, Func<TRequest, Task<TAnswer>> answer)
+    {
+        _ownHandlers[query.Name] = answer;
         _handlers[query.Name] = async body => Encode(await answer(Decode<TRequest>(body)));
+    }
 
     /// <inheritdoc cref="Handle{TRequest, TAnswer}(PeerQuery{TRequest, TAnswer}, Func{TRequest, Task{TAnswer}})"/>
     public void Handle<TRequest, TAnswer>(PeerQuery<TRequest, TAnswer> query, Func<TRequest, TAnswer> answer) =>
@@ -58,12 +62,16 @@ internal sealed partial class PeerQueries(
     public void Tell<TContent>(PeerNotice<TContent> notice, TContent content) =>
         _outgoing.Add(CreateMessage(new Header(notice.Name, Id: null), Encode(content)));
 
+    /// <summary>Asks only this node.</summary>
+    public Task<TAnswer> AskSelfAsync<TRequest, TAnswer>(PeerQuery<TRequest, TAnswer> query, TRequest request) =>
+        ((Func<TRequest, Task<TAnswer>>)_ownHandlers[query.Name])(request);
+
     /// <summary>Asks this node and all other members that are up.</summary>
     public async Task<PeerAnswers<TAnswer>> AskAllAsync<TRequest, TAnswer>(
         PeerQuery<TRequest, TAnswer> query, TRequest request)
     {
         var others = AskOthersAsync(query, request);
-        var own = Decode<TAnswer>(await _handlers[query.Name](Encode(request)));
+        var own = await AskSelfAsync(query, request);
         var answers = await others;
         answers.Values.Add(own);
         return answers;

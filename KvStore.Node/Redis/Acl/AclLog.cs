@@ -52,19 +52,25 @@ internal sealed class AclLog(ClusterTime clock)
         }
     }
 
-    /// <summary>Returns the newest entries in the format of <c>ACL LOG</c>.</summary>
-    public Reply Describe(int count)
+    /// <summary>Returns the newest entries, newest first.</summary>
+    public LogEntry[] GetNewest(int count)
     {
         lock (_lock)
         {
-            var nowMs = clock.UnixNowMs;
-            return _entries.Take(count).Select(entry => Describe(entry, nowMs)).ToArray();
+            return [.. _entries.Take(count)];
         }
+    }
+
+    /// <summary>Returns entries of any nodes in the format of <c>ACL LOG</c>.</summary>
+    public Reply Describe(IEnumerable<LogEntry> entries)
+    {
+        var nowMs = clock.UnixNowMs;
+        return entries.Select(entry => Describe(entry, nowMs)).ToArray();
     }
 
     private static Reply Describe(LogEntry entry, long nowMs)
     {
-        var ageSeconds = (nowMs - entry.UpdatedAtMs) / 1e3;
+        var ageSeconds = Math.Max(0, nowMs - entry.UpdatedAtMs) / 1e3;
         return Reply.Map(
             "count", entry.Count,
             "reason", entry.Key.Reason,
@@ -78,8 +84,9 @@ internal sealed class AclLog(ClusterTime clock)
             "timestamp-last-updated", entry.UpdatedAtMs);
     }
 
-    private readonly record struct GroupKey(string Reason, string Context, string Subject, string UserName);
+    public readonly record struct GroupKey(string Reason, string Context, string Subject, string UserName);
 
-    private sealed record LogEntry(
+    /// <summary>A denial and its repetitions. Nodes exchange it as JSON.</summary>
+    public sealed record LogEntry(
         long Id, GroupKey Key, long CreatedAtMs, long UpdatedAtMs = 0, int Count = 0, string ClientInfo = "");
 }

@@ -296,7 +296,7 @@ internal sealed class AclSession(RedisConnection connection)
             return;
         }
 
-        var effects = CallerEffects.GetOrCreate(txn, connection.Server.PubSub);
+        var effects = CallerEffects.GetOrCreate(txn, connection);
         effects.Denials ??= new PendingDenials(_users.Log, userName, ClientInfo.Format(connection));
         effects.Denials.Add(reason, context, subject);
     }

@@ -19,6 +19,7 @@ internal sealed class CallRecorder(RedisConnection connection)
     private (int Hits, int Misses) _batchLookups;
     private bool _isCurrentRecorded;
     private bool _isCurrentMonitored;
+    private bool _isCurrentUntimed;
 
     /// <summary>The current or most recent command; null if that request was rejected before it could start.</summary>
     public Command? Current
@@ -29,6 +30,7 @@ internal sealed class CallRecorder(RedisConnection connection)
             field = value;
             _isCurrentRecorded = false;
             _isCurrentMonitored = false;
+            _isCurrentUntimed = false;
         }
     }
 
@@ -49,6 +51,9 @@ internal sealed class CallRecorder(RedisConnection connection)
         ReportBatch();
         StartedAt = _server.Time.GetTimestamp();
     }
+
+    /// <summary>Leaves the current command untimed, because it waits for other nodes.</summary>
+    public void SkipTiming() => _isCurrentUntimed = true;
 
     /// <summary>Adds the key lookups of the current command to the batch.</summary>
     public void RecordLookups((int Hits, int Misses) lookups)
@@ -99,7 +104,7 @@ internal sealed class CallRecorder(RedisConnection connection)
         }
 
         var now = _server.Time.GetTimestamp();
-        var isTimed = !command.Has(CommandFlags.Blocking);
+        var isTimed = !command.Has(CommandFlags.Blocking) && !_isCurrentUntimed;
         var ticks = isTimed ? now - StartedAt : 0;
         int? bucket = isTimed ? LatencyHistogram.GetBucket((long)(ticks * _microsecondsPerTick)) : null;
         StartedAt = now;
@@ -129,7 +134,7 @@ internal sealed class CallRecorder(RedisConnection connection)
 
         if (ticks > _server.SlowLog.ThresholdTicks)
         {
-            _server.SlowLog.Add(request, ticks, connection.RemoteAddress, connection.Name);
+            AddToSlowLog(request, ticks);
         }
 
         FeedMonitors(request);
@@ -141,12 +146,23 @@ internal sealed class CallRecorder(RedisConnection connection)
     /// </summary>
     public void FeedMonitors(Arguments request)
     {
-        if (_server.PubSub.HasMonitors && !_isCurrentMonitored)
+        if (_server.Monitors.IsWatched(connection.IsReader) && !_isCurrentMonitored)
         {
             _isCurrentMonitored = true;
             var nowMs = _server.Clock.UnixNowMs;
-            _server.PubSub.FeedMonitors(
-                MonitorLine.Create(request, nowMs, connection.Database, connection.RemoteAddress));
+            var line = MonitorLine.Create(request, nowMs, connection.Database, connection.RemoteAddress);
+            _server.Monitors.Feed(line, connection.IsReader);
+        }
+    }
+
+    // The primary endpoint stands for the leader, so it also shows the commands of the leader's own clients.
+    private void AddToSlowLog(Arguments request, long ticks)
+    {
+        var endpoint = connection.Endpoint ?? (_server.Status.IsLeader ? ProxyEndpoint.Primary : null);
+        var entry = _server.SlowLog.Add(request, ticks, connection.RemoteAddress, connection.Name, endpoint);
+        if (endpoint is not null)
+        {
+            _server.Queries.Tell(SlowLog.CopyNotice, entry);
         }
     }
 }

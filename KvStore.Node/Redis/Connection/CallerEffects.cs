@@ -4,7 +4,7 @@ using KvStore.Storage;
 namespace KvStore.Node.Redis;
 
 /// <summary>What one run of a Redis client's handler does outside its transaction, if that run is the last.</summary>
-internal sealed class CallerEffects(PubSubBroker broker) : ISideEffects
+internal sealed class CallerEffects(MonitorFeed monitors, bool isReader) : ISideEffects
 {
     // A script can make millions of calls, and its client is charged for their lines only when it has returned.
     private const int MaxMonitorBytes = 1 << 20;
@@ -24,8 +24,8 @@ internal sealed class CallerEffects(PubSubBroker broker) : ISideEffects
     public static void DiscardMonitorLines(Transaction txn) => (txn.SideEffects as CallerEffects)?._monitorLines = null;
 
     /// <summary>Returns the effects of a transaction, creating them on first use.</summary>
-    public static CallerEffects GetOrCreate(Transaction txn, PubSubBroker broker) =>
-        (CallerEffects)(txn.SideEffects ??= new CallerEffects(broker));
+    public static CallerEffects GetOrCreate(Transaction txn, RedisConnection connection) =>
+        (CallerEffects)(txn.SideEffects ??= new CallerEffects(connection.Server.Monitors, connection.IsReader));
 
     /// <summary>Adds the <c>MONITOR</c> line for a command that a script has executed.</summary>
     public void AddScriptCall(Arguments request, Transaction txn)
@@ -48,7 +48,7 @@ internal sealed class CallerEffects(PubSubBroker broker) : ISideEffects
         Denials?.Apply();
         if (_monitorLines is not null)
         {
-            broker.FeedMonitors(_monitorLines.WrittenMemory);
+            monitors.Feed(_monitorLines.WrittenMemory, isReader);
             _monitorLines = null; // A pooled transaction still refers to this object.
         }
     }

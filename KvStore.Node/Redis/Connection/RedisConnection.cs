@@ -221,6 +221,9 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// <summary>Whether the client uses the reader endpoint. Even the leader is then a replica to it.</summary>
     public bool IsReader => Relay is { Reader: not null };
 
+    /// <summary>The endpoint through which the client is connected; null for this node's own port.</summary>
+    public ProxyEndpoint? Endpoint => IsReader ? ProxyEndpoint.Reader : RequiresLeader ? ProxyEndpoint.Primary : null;
+
     /// <summary>Wakes a blocked read, which has to notice <see cref="RequestClose"/>; null if there is none.</summary>
     public TaskCompletionSource? BlockedRead
     {
@@ -269,9 +272,9 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
 
     void IRedisCaller.OnScriptCall(Command command, Arguments request, Transaction txn)
     {
-        if (Server.PubSub.HasMonitors && !command.Has(CommandFlags.SkipMonitor))
+        if (Server.Monitors.IsWatched(IsReader) && !command.Has(CommandFlags.SkipMonitor))
         {
-            CallerEffects.GetOrCreate(txn, Server.PubSub).AddScriptCall(request, txn);
+            CallerEffects.GetOrCreate(txn, this).AddScriptCall(request, txn);
         }
     }
 

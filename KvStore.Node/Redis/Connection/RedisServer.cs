@@ -26,6 +26,7 @@ internal sealed record RedisServer(
     ReadIndexClient ReadIndexes,
     NodeThreads Threads,
     PeerDirectory Peers,
+    PeerQueries Queries,
     AdvertisedAddresses Addresses,
     ClusterTime Clock,
     TimeProvider Time,
@@ -59,7 +60,12 @@ internal sealed record RedisServer(
     /// <summary>The IDs of the peers that are connected, but announced as down because they send nothing.</summary>
     public IReadOnlyList<string> SilentPeers { get; set; } = [];
 
-    public SlowLog SlowLog { get; } = new(Clock, Time);
+    public SlowLog SlowLog { get; } = new(Options.NodeId, Clock, Time);
+
+    public MonitorFeed Monitors { get; } = new(PubSub, Queries, Time);
+
+    /// <summary>The <c>CLIENT PAUSE</c> of the reader endpoint, which holds up no other client.</summary>
+    public ClientPause ReaderPause { get; } = new(Time);
 
     public LocalScriptCache LocalScripts { get; } = new();
 
@@ -96,7 +102,7 @@ internal sealed record RedisServer(
     public IEnumerable<RedisConnection> LiveConnections =>
         Connections.Where(client => !client.IsKilled && !client.IsClosing);
 
-    /// <summary>The parameters that clients have set on this node with <c>CONFIG SET</c>.</summary>
+    /// <summary>The parameters that clients have set with <c>CONFIG SET</c>, for this node or for all.</summary>
     public ConcurrentDictionary<string, string> ConfigOverrides { get; } = [];
 
     /// <summary>Returns the error for a write on a follower.</summary>

@@ -11,7 +11,8 @@ internal static class BroadcastExecution
     /// <summary>Returns whether a reader's request concerns other readers, which can be on any node.</summary>
     public static bool AppliesTo(Command command, Arguments request) => command switch
     {
-        ConnectionCommand { Name: "client" } => command.FindSubcommand(request)?.Name is "kill" or "list" or "unblock",
+        ConnectionCommand { Name: "client" } =>
+            command.FindSubcommand(request)?.Name is "kill" or "list" or "unblock" or "pause" or "unpause",
         IKillsScripts script => script.IsKill(request),
         _ => false,
     };

@@ -196,6 +196,10 @@ internal sealed class MultiTransaction(MultiState multi)
                 CommandException.ThrowIf(bytes > MaxReplyBytes, TooManyReplyBytes);
                 connection.Session.Refresh();
                 ((IRedisCaller)connection).Authorize(command, request, AclContext.Multi);
+                CommandException.ThrowIf(
+                    connection.IsReader && BroadcastExecution.AppliesTo(command, request),
+                    "ERR In a transaction, this command would reach only one node of the reader endpoint. "
+                    + "Send it by itself.");
                 reply = await ((IExecutableCommand)command).ExecuteAfterTransactionAsync(connection, request);
             }
             catch (CommandException e)

@@ -30,7 +30,7 @@ internal static class PausedRequests
             ? multi.Queued.Any(queued => MayWrite(queued.Command, queued.Request))
             : MayWrite(command, request);
         while (!connection.IsClosing
-            && FindWait(connection.Server, command, request, mayWrite) is { IsCompleted: false } resumed)
+            && FindWait(connection, command, request, mayWrite) is { IsCompleted: false } resumed)
         {
             if (connection.IsCloseRequested)
             {
@@ -46,9 +46,15 @@ internal static class PausedRequests
         return !connection.IsClosing && !connection.IsKilled;
     }
 
-    private static Task FindWait(RedisServer server, Command command, Arguments request, bool mayWrite)
+    private static Task FindWait(RedisConnection connection, Command command, Arguments request, bool mayWrite)
     {
+        var server = connection.Server;
         var resumed = server.Pause.WaitUntilResumedAsync(mayWrite);
+        if (resumed.IsCompleted && connection.IsReader)
+        {
+            resumed = server.ReaderPause.WaitUntilResumedAsync(mayWrite);
+        }
+
         if (!resumed.IsCompleted || server.Shards is not { } shards)
         {
             return resumed;

@@ -62,7 +62,10 @@ internal sealed class RedisListener(RedisServer server, ListenerFactory listener
             var pubSub = server.PubSub.RunAsync(closed.Token);
             var stopping = server.Stopping;
             server.Loop.Post(ScriptCache.AcceptShared);
+            NodeReports.Serve(server);
             var backgroundTasks = Task.WhenAll(
+                ConfigCommands.FollowAsync(server, stopping),
+                server.Monitors.RunAsync(stopping),
                 listener.AcceptAsync(client => StartServing(client, tunnel: null), logger, stopping),
                 new FailoverNotifier(server).RunAsync(stopping),
                 new MembershipNotifier(server).RunAsync(stopping),

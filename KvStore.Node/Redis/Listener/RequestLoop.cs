@@ -144,7 +144,9 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                     BeginTurn();
                 }
 
-                if ((_server.Pause.IsActive || _server.Shards is { IsHoldingRequests: true })
+                if ((_server.Pause.IsActive
+                        || _server.ReaderPause.IsActive
+                        || _server.Shards is { IsHoldingRequests: true })
                     && !await PausedRequests.WaitAsync(connection, request))
                 {
                     break;

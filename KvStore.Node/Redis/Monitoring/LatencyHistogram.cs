@@ -15,8 +15,15 @@ internal sealed class LatencyHistogram(long[] counts)
     private const int MaxBits = 30;
     private const int PrecisionBits = 3;
 
+    /// <summary>The number of durations in each bucket.</summary>
+    public long[] Counts => counts;
+
     /// <summary>The number of durations.</summary>
     public long Count { get; } = counts.Sum();
+
+    /// <summary>Returns the histogram of the durations in several others, given their <see cref="Counts"/>.</summary>
+    public static LatencyHistogram Sum(IEnumerable<long[]> parts) =>
+        new(parts.Aggregate((sums, part) => [.. sums.Zip(part, (sum, count) => sum + count)]));
 
     /// <summary>Returns the bucket of the durations from a whole number of microseconds up to the next.</summary>
     public static int GetBucket(long microseconds)

@@ -1,3 +1,4 @@
+using KvStore.Node.Peers;
 using KvStore.Node.Runtime;
 using KvStore.Resp;
 
@@ -7,7 +8,7 @@ namespace KvStore.Node.Redis;
 /// The most recent slow commands, for <c>SLOWLOG</c>. A duration excludes the time that a command spends blocked, and
 /// the time that a write spends being persisted and replicated. Thread-safe.
 /// </summary>
-internal sealed class SlowLog(ClusterTime clock, TimeProvider time)
+internal sealed class SlowLog(string nodeId, ClusterTime clock, TimeProvider time)
 {
     public const int DefaultThresholdMicroseconds = 10_000;
 
@@ -20,14 +21,20 @@ internal sealed class SlowLog(ClusterTime clock, TimeProvider time)
     private const int MaxArguments = 32;
     private const int MaxArgumentBytes = 128;
 
-    private readonly ConcurrentQueue<Reply> _entries = [];
+    private readonly Lock _gate = new();
+    private readonly LinkedList<SlowLogEntry> _entries = []; // Newest first.
+    private readonly LinkedList<SlowLogEntry> _copies = []; // Of other nodes' entries, newest first.
     private long _lastId = -1;
     private volatile int _length = DefaultLength;
+
+    /// <summary>Gives the other nodes a copy of an entry.</summary>
+    public static PeerNotice<SlowLogEntry> CopyNotice { get; } = new("slowlog-copy");
 
     /// <summary>The duration, in timestamp ticks, above which a command is logged.</summary>
     public long ThresholdTicks { get; private set; } = ToTicks(DefaultThresholdMicroseconds);
 
-    public int Count => _entries.Count;
+    /// <summary>The number of entries to retain.</summary>
+    public int Length => _length;
 
     /// <summary>Sets the threshold. A negative value disables the log.</summary>
     public void SetThreshold(long microseconds) => ThresholdTicks = ToTicks(microseconds);
@@ -35,31 +42,77 @@ internal sealed class SlowLog(ClusterTime clock, TimeProvider time)
     /// <summary>Sets the number of entries to retain.</summary>
     public void SetLength(int length)
     {
-        _length = length;
-        Trim();
+        lock (_gate)
+        {
+            _length = length;
+            Trim(_entries);
+            Trim(_copies);
+        }
     }
 
     /// <summary>Adds an entry, and evicts the oldest ones if the log is full.</summary>
-    public void Add(Arguments request, long ticks, string clientAddress, string clientName)
+    public SlowLogEntry Add(
+        Arguments request, long ticks, string clientAddress, string clientName, ProxyEndpoint? endpoint)
     {
-        var arguments = new Reply[Math.Min(request.Count, MaxArguments)];
+        var arguments = new byte[Math.Min(request.Count, MaxArguments)][];
         for (var i = 0; i < arguments.Length; i++)
         {
             arguments[i] = FormatArgument(request, i);
         }
 
-        var id = Interlocked.Increment(ref _lastId);
-        var unixSeconds = clock.UnixNowMs / 1_000;
-        var microseconds = (long)time.GetElapsedTime(0, ticks).TotalMicroseconds;
+        var durationUs = (long)time.GetElapsedTime(0, ticks).TotalMicroseconds;
         var name = clientName[..Math.Min(clientName.Length, MaxArgumentBytes)];
-        _entries.Enqueue(new Reply[] { id, unixSeconds, microseconds, arguments, clientAddress, name });
-        Trim();
+        lock (_gate)
+        {
+            var entry = new SlowLogEntry(
+                nodeId, ++_lastId, clock.NowUs, clock.UnixNowMs, durationUs, arguments, clientAddress, name, endpoint);
+            _entries.AddFirst(entry);
+            Trim(_entries);
+            return entry;
+        }
     }
 
-    /// <summary>Returns the newest entries, newest first, in the format of <c>SLOWLOG GET</c>.</summary>
-    public Reply[] GetNewest(int count) => [.. _entries.Reverse().Take(count)];
+    /// <summary>Keeps another node's entry, so that its endpoint still shows it if that node fails.</summary>
+    public void AddCopy(SlowLogEntry entry)
+    {
+        lock (_gate)
+        {
+            _copies.AddFirst(entry);
+            Trim(_copies);
+        }
+    }
 
-    public void Clear() => _entries.Clear();
+    /// <summary>Returns the newest entries, newest first.</summary>
+    /// <param name="endpoint">The endpoint whose entries to return; null for those that this node has made.</param>
+    public SlowLogEntry[] GetNewest(int count, ProxyEndpoint? endpoint)
+    {
+        lock (_gate)
+        {
+            var entries = endpoint is null
+                ? _entries.AsEnumerable()
+                : _entries.Concat(_copies).Where(entry => entry.Endpoint == endpoint).OrderByDescending(GetTime);
+            return [.. entries.Take(count)];
+        }
+
+        static long GetTime(SlowLogEntry entry) => entry.TimeUs;
+    }
+
+    /// <summary>Removes the entries that <see cref="GetNewest"/> returns for an endpoint.</summary>
+    public void Clear(ProxyEndpoint? endpoint)
+    {
+        lock (_gate)
+        {
+            Remove(_entries, entry => endpoint is null || entry.Endpoint == endpoint);
+            Remove(_copies, entry => entry.Endpoint == endpoint);
+        }
+    }
+
+    private static void Remove(LinkedList<SlowLogEntry> entries, Func<SlowLogEntry, bool> predicate)
+    {
+        var kept = entries.Where(entry => !predicate(entry)).ToList();
+        entries.Clear();
+        kept.ForEach(entry => entries.AddLast(entry));
+    }
 
     private static byte[] FormatArgument(Arguments request, int index)
     {
@@ -81,11 +134,11 @@ internal sealed class SlowLog(ClusterTime clock, TimeProvider time)
     private static long ToTicks(long microseconds) =>
         microseconds < 0 ? long.MaxValue : (long)(Math.Min(microseconds, int.MaxValue) * (Stopwatch.Frequency / 1e6));
 
-    private void Trim()
+    private void Trim(LinkedList<SlowLogEntry> entries)
     {
-        while (_entries.Count > _length)
+        while (entries.Count > _length)
         {
-            _entries.TryDequeue(out _);
+            entries.RemoveLast();
         }
     }
 }

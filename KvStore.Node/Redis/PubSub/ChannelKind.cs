@@ -12,6 +12,6 @@ internal enum ChannelKind
     /// <summary>A shard channel of <c>SSUBSCRIBE</c>.</summary>
     Sharded,
 
-    /// <summary>The command feed of <c>MONITOR</c>, modeled as a single channel with an empty name.</summary>
+    /// <summary>The command feed of <c>MONITOR</c>, whose channels <see cref="MonitorFeed"/> names.</summary>
     Monitor,
 }

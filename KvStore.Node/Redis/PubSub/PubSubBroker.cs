@@ -221,10 +221,10 @@ internal sealed class PubSubBroker(PubSubRelay relay, TimeProvider time)
     public void Announce(string channel, string message) => DeliverLocally(
         new Publication(PublicationKind.Plain, Encoding.UTF8.GetBytes(channel), Encoding.UTF8.GetBytes(message)));
 
-    /// <summary>Sends serialized lines to every client of this node that is running <c>MONITOR</c>.</summary>
-    public void FeedMonitors(ReadOnlyMemory<byte> lines)
+    /// <summary>Sends serialized lines to the clients of this node that monitor a channel.</summary>
+    public void FeedMonitors(ByteString channel, ReadOnlyMemory<byte> lines)
     {
-        foreach (var subscriber in Find(ChannelKind.Monitor, [], out var name))
+        foreach (var subscriber in Find(ChannelKind.Monitor, channel.Span, out var name))
         {
             subscriber.Enqueue(ChannelKind.Monitor, name, lines);
         }
@@ -341,13 +341,13 @@ internal sealed class PubSubBroker(PubSubRelay relay, TimeProvider time)
 
     private void AdjustCounts(ChannelKind kind, ByteString name, int delta, bool isOnlySubscriber)
     {
+        relay.AdjustSubscriptionCount(delta);
         if (kind == ChannelKind.Monitor)
         {
             Interlocked.Add(ref _monitorCount, delta);
             return;
         }
 
-        relay.AdjustSubscriptionCount(delta);
         if (kind == ChannelKind.Pattern)
         {
             Interlocked.Add(ref _patternSubscriptionCount, delta);

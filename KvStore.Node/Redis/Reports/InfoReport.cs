@@ -36,7 +36,7 @@ internal sealed class InfoReport(
         AppendSection("Cache", GetCacheSection);
         AppendSection("Disk", server => GetDiskSection().Concat(GetDatabaseSizes(server.Store.State)));
         AppendSection("Persistence", GetPersistenceSection);
-        AppendSection("Stats", GetStatsSection);
+        AppendSection("Stats", server => GetStatsSection(server).Prepend($"stats_of_node:{server.Options.NodeId}"));
         AppendSection("Replication", _ => ReplicationView.GetInfoSection(connection));
         AppendSection("CPU", _ => GetCpuSection());
         AppendSection("Commandstats", GetCommandStatsSection, isDefault: false);
@@ -147,6 +147,7 @@ internal sealed class InfoReport(
             server.Shards is null ? "" : "valkey_version:9.0.0",
             $"os:{RuntimeInformation.OSDescription}",
             "arch_bits:64",
+            $"node_id:{server.Options.NodeId}",
             $"process_id:{Environment.ProcessId}",
             $"run_id:{server.Status.StoreId}",
             $"tcp_port:{server.Addresses.RedisPort}",
@@ -162,6 +163,7 @@ internal sealed class InfoReport(
         var pausedCount = server.Pause.HeldWriteCount + connections.Count(connection => connection.IsPaused);
         return
         [
+            $"clients_of_node:{server.Options.NodeId}",
             $"connected_clients:{connections.Count}",
             $"maxclients:{server.Admission.MaxClients}",
             $"client_recent_max_input_buffer:{GetMaxBytes(MemoryUse.Input, MemoryUse.ReadAhead, MemoryUse.Request)}",

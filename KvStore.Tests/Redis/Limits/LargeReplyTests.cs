@@ -114,7 +114,7 @@ public sealed class LargeReplyTests(TwoNodeCluster shared) : IClassFixture<TwoNo
 
         Reply RunScript(Transaction txn, Arguments request)
         {
-            CallerEffects.GetOrCreate(txn, connection.Server.PubSub).AddScriptCall(request, txn);
+            CallerEffects.GetOrCreate(txn, connection).AddScriptCall(request, txn);
             return Reply.Ok;
         }
     }

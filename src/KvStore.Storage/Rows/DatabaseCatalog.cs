@@ -58,6 +58,9 @@ public sealed class DatabaseCatalog
     /// <summary>What clients have set of the limits and policies. They stay with the databases' numbers.</summary>
     public EvictionSettings Eviction { get; }
 
+    /// <summary>The other parameters of <c>CONFIG SET</c> that clients have set for all nodes, by name.</summary>
+    public IReadOnlyDictionary<string, string> Parameters => _stored.Parameters;
+
     /// <summary>The owners of the hash slots; null unless the store is a shard.</summary>
     public SlotMap? Slots { get; }
 
@@ -180,6 +183,17 @@ public sealed class DatabaseCatalog
         if (stored.ClockSteps.Count > MaxClockSteps)
         {
             stored.ClockSteps.RemoveAt(0);
+        }
+
+        return new DatabaseCatalog(stored, Index);
+    }
+
+    internal DatabaseCatalog WithParameters(IReadOnlyDictionary<string, string> changes)
+    {
+        var stored = _stored.Clone();
+        foreach (var (name, value) in changes)
+        {
+            stored.Parameters[name] = value;
         }
 
         return new DatabaseCatalog(stored, Index);

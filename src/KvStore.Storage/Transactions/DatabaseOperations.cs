@@ -34,6 +34,15 @@ public static class DatabaseOperations
     public static void StepClock(this Transaction txn, long offsetMs) =>
         txn.PutCatalog(txn.Catalog.WithClockStep(new ClockStep(txn.NowMs, offsetMs)));
 
+    /// <summary>Changes some of the <see cref="DatabaseCatalog.Parameters"/>.</summary>
+    public static void SetParameters(this Transaction txn, IReadOnlyDictionary<string, string> changes)
+    {
+        if (changes.Except(txn.Catalog.Parameters).Any())
+        {
+            txn.PutCatalog(txn.Catalog.WithParameters(changes));
+        }
+    }
+
     /// <summary>Changes <c>notify-keyspace-events</c> for the whole cluster, from the next transaction on.</summary>
     public static void SetKeyspaceEvents(this Transaction txn, KeyspaceEventFlags flags)
     {

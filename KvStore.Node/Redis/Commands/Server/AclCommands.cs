@@ -29,7 +29,7 @@ internal static class AclCommands
             new("getuser", arity: 3, AclCategories.Admin, "GETUSER <user>", Sync(GetUser)),
             new("list", arity: 2, AclCategories.Admin, "LIST", Sync(ListRules)),
             new("load", arity: 2, AclCategories.Admin, usage: null, Sync(Load)),
-            new("log", arity: -2, AclCategories.Admin, "LOG [<count>|RESET]", Sync(Log)) { MaxArity = 3 },
+            new("log", arity: -2, AclCategories.Admin, "LOG [<count>|RESET]", LogAsync) { MaxArity = 3 },
             new("save", arity: 2, AclCategories.Admin, usage: null, Sync(Save)),
             new("setuser", arity: -3, AclCategories.Admin, SetUserUsage, SetUserAsync),
             new("users", arity: 2, AclCategories.Admin, "USERS", Sync(ListNames)),
@@ -134,17 +134,19 @@ internal static class AclCommands
         return RandomNumberGenerator.GetHexString(hexDigits, lowercase: true);
     }
 
-    private static Reply Log(RedisConnection connection, Arguments request)
+    private static async Task<Reply> LogAsync(RedisConnection connection, Arguments request)
     {
-        var log = connection.Server.Users.Log;
         if (request.Count == 3 && request.Is(2, "RESET"u8))
         {
-            log.Clear();
+            await connection.CollectAsync(NodeReports.ResetDenials, true);
             return Reply.Ok;
         }
 
         connection.Relay?.IsReplySecret = true; // A client may have sent its password as the user name.
-        return log.Describe((int)Math.Clamp(request.GetOptionalInteger(2) ?? DefaultLogCount, 0, AclLog.MaxEntries));
+        var count = (int)Math.Clamp(request.GetOptionalInteger(2) ?? DefaultLogCount, 0, AclLog.MaxEntries);
+        var logs = await connection.CollectAsync(NodeReports.Denials, count);
+        var entries = logs.SelectMany(log => log).OrderByDescending(entry => entry.UpdatedAtMs);
+        return connection.Server.Users.Log.Describe(entries.Take(count));
     }
 
     // Users are persisted through the log as soon as they change.

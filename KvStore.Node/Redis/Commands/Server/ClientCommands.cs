@@ -1,4 +1,5 @@
 using KvStore.Commands;
+using KvStore.Node.Execution;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Transport;
@@ -150,16 +151,19 @@ internal static class ClientCommands
         CommandException.ThrowIf(durationMs < 0, "ERR timeout is negative");
         CommandException.ThrowIf(
             durationMs > long.MaxValue - connection.Server.Clock.NowMs, "ERR timeout is out of range");
-        connection.Server.Pause.Begin(durationMs, includesReads);
+        GetPause(connection).Begin(durationMs, includesReads);
         return Reply.Ok;
     }
 
     private static Reply Unpause(RedisConnection connection, Arguments request)
     {
         connection.Relay?.BeginUnrepeatable();
-        connection.Server.Pause.Resume();
+        GetPause(connection).Resume();
         return Reply.Ok;
     }
+
+    private static ClientPause GetPause(RedisConnection connection) =>
+        connection.IsReader ? connection.Server.ReaderPause : connection.Server.Pause;
 
     private static Reply List(RedisConnection connection, Arguments request)
     {

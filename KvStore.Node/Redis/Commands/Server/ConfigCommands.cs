@@ -1,5 +1,7 @@
 using KvStore.Commands;
 using KvStore.Node.Configuration;
+using KvStore.Node.Execution;
+using KvStore.Node.Peers;
 using KvStore.Resp;
 using KvStore.Storage;
 using static KvStore.Commands.CommandFlags;
@@ -27,7 +29,7 @@ internal static class ConfigCommands
         ["slave-read-only"] = "yes",
     };
 
-    // The parameters that take effect on the node where a client sets them.
+    // The parameters that each node has a value of. A client of an endpoint sets them for all nodes.
     private static readonly Dictionary<string, NodeParameter> NodeParameters = new()
     {
         ["slowlog-log-slower-than"] = new(
@@ -79,12 +81,18 @@ internal static class ConfigCommands
         ["zset-max-ziplist-value"] = "64",
     };
 
+    // The leader logs the parameters, and answers true. Only a reader needs this, because it cannot write.
+    private static readonly PeerQuery<Dictionary<string, string>, bool> LogQuery = new("config-log");
+
+    // A follower would otherwise get the values only with the log entry, after the client has its reply.
+    private static readonly PeerQuery<Dictionary<string, string>, bool> ApplyQuery = new("config-apply");
+
     public static AsyncCommand[] All { get; } =
     [
         new("config", arity: -2, NoScript | Loading | Stale | SkipMonitor, AclCategories.None,
         [
             new("get", arity: -3, AclCategories.Admin, "GET <pattern> ...", Sync(Get)),
-            new("resetstat", arity: 2, AclCategories.Admin, "RESETSTAT", Sync(ResetStatistics)),
+            new("resetstat", arity: 2, AclCategories.Admin, "RESETSTAT", ResetStatisticsAsync),
             new("rewrite", arity: 2, AclCategories.Admin, usage: null, Sync(Rewrite)),
             new("set", arity: -4, AclCategories.Admin, "SET <name> <value> ...", SetAsync),
         ])
@@ -92,6 +100,21 @@ internal static class ConfigCommands
             ReportsSubcommandArity = true,
         },
     ];
+
+    /// <summary>Applies the parameters that are set for all nodes, until the node stops.</summary>
+    public static async Task FollowAsync(RedisServer server, CancellationToken stopping)
+    {
+        server.Queries.Handle(LogQuery, parameters => TryLogAsync(server, parameters));
+        server.Queries.Handle(ApplyQuery, parameters => Apply(server, parameters));
+        IEnumerable<KeyValuePair<string, string>> applied = [];
+        while (true)
+        {
+            var catalog = server.Visible.Catalog;
+            Apply(server, catalog.Parameters.Except(applied));
+            applied = catalog.Parameters;
+            await server.Loop.ReadWhenAsync(_ => server.Visible.Catalog != catalog, static _ => true, stopping);
+        }
+    }
 
     private static Dictionary<string, string> GetImmutableParameters(RedisConnection connection) =>
         new(ImmutableParameters)
@@ -166,23 +189,69 @@ internal static class ConfigCommands
             }
         }
 
-        if (events is not null || eviction.Count > 0)
+        parameters = parameters
+            .ExceptBy(GetImmutableParameters(connection).Keys, parameter => parameter.Key)
+            .ToDictionary(parameter => parameter.Key, parameter => Normalize(parameter.Value));
+        var logged = connection.RequiresLeader ? parameters : [];
+        if (events is not null || eviction.Count > 0 || logged.Count > 0)
         {
-            var reply = await SetReplicatedAsync(connection, events, eviction);
+            var reply = await SetReplicatedAsync(connection, events, eviction, logged);
             if (reply.Kind == ReplyKind.Error)
             {
                 return reply;
             }
         }
 
-        foreach (var (name, value) in parameters)
+        var queries = connection.Server.Queries;
+        if (connection.Endpoint is null || parameters.Count == 0)
         {
-            connection.Server.ConfigOverrides[name] = value;
-            NodeParameters.GetValueOrDefault(name)
-                ?.Apply(connection.Server, int.Parse(value, CultureInfo.InvariantCulture));
+            Apply(connection.Server, parameters);
+            return Reply.Ok;
         }
 
+        connection.Calls.SkipTiming();
+        if (connection.IsReader && !(await queries.AskAllAsync(LogQuery, parameters)).Values.Contains(true))
+        {
+            CommandException.ThrowIf(!queries.HasOlderPeer, "TRYAGAIN No leader has confirmed the change.");
+        }
+
+        await queries.AskAllAsync(ApplyQuery, parameters);
         return Reply.Ok;
+    }
+
+    // Leading zeros could make a number as long as a request.
+    private static string Normalize(string value) =>
+        long.TryParse(value, CultureInfo.InvariantCulture, out var number) ? $"{number}" : value;
+
+    private static bool Apply(RedisServer server, IEnumerable<KeyValuePair<string, string>> parameters)
+    {
+        foreach (var (name, value) in parameters)
+        {
+            server.ConfigOverrides[name] = value;
+            if (NodeParameters.GetValueOrDefault(name) is { } parameter
+                && int.TryParse(value, CultureInfo.InvariantCulture, out var number))
+            {
+                parameter.Apply(server, Math.Clamp(number, parameter.Min, parameter.Max));
+            }
+        }
+
+        return true;
+    }
+
+    private static async Task<bool> TryLogAsync(RedisServer server, Dictionary<string, string> parameters)
+    {
+        if (!server.Status.IsLeader)
+        {
+            return false;
+        }
+
+        var command = new PendingCommand(key: [], server.Time.GetTimestamp())
+        {
+            Execute = txn => txn.SetParameters(parameters),
+            RequiresCommit = true,
+        };
+        await server.Executor.SubmitAsync(command);
+        return await command.Completion is WriteResult.Success or WriteResult.Unchanged;
     }
 
     private static KeyspaceEventFlags GetKeyspaceEvents(RedisConnection connection) =>
@@ -190,7 +259,10 @@ internal static class ConfigCommands
 
     // These settings are replicated, because applications set them once and rely on them after a failover.
     private static async Task<Reply> SetReplicatedAsync(
-        RedisConnection connection, KeyspaceEventFlags? events, List<(EvictionParameter, string)> eviction)
+        RedisConnection connection,
+        KeyspaceEventFlags? events,
+        List<(EvictionParameter, string)> eviction,
+        Dictionary<string, string> parameters)
     {
         var write = new SubmittedCommand(connection, "config", isWrite: true, key: default, Set, request: default);
         var reply = await write.RunAsync();
@@ -198,7 +270,8 @@ internal static class ConfigCommands
         // Some clients configure every node that they connect to, so a follower accepts the values that it has.
         var isFollower = reply.Kind == ReplyKind.Error && reply.Text.Span.StartsWith("READONLY"u8);
         var keepsEvents = events is null || events == GetKeyspaceEvents(connection);
-        return isFollower && keepsEvents && KeepsEviction(connection.Server.Visible) ? Reply.Ok : reply;
+        var keepsAll = parameters.Count == 0 && keepsEvents && KeepsEviction(connection.Server.Visible);
+        return isFollower && keepsAll ? Reply.Ok : reply;
 
         Reply Set(Transaction txn, Arguments request)
         {
@@ -208,6 +281,7 @@ internal static class ConfigCommands
                 txn.SetKeyspaceEvents(flags);
             }
 
+            txn.SetParameters(parameters);
             return Reply.Ok;
         }
 
@@ -258,9 +332,9 @@ internal static class ConfigCommands
         return isInteger ? null : "argument couldn't be parsed into an integer";
     }
 
-    private static Reply ResetStatistics(RedisConnection connection, Arguments request)
+    private static async Task<Reply> ResetStatisticsAsync(RedisConnection connection, Arguments request)
     {
-        connection.Server.Statistics.Reset();
+        await connection.CollectAsync(NodeReports.ResetStatistics, true);
         return Reply.Ok;
     }
 

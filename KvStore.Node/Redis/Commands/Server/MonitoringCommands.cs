@@ -1,6 +1,7 @@
 using KvStore.Commands;
 using KvStore.Resp;
 using static KvStore.Commands.CommandFlags;
+using static KvStore.Node.Redis.AsyncCommand;
 
 namespace KvStore.Node.Redis;
 
@@ -12,62 +13,93 @@ internal static class MonitoringCommands
     public static Command[] All { get; } =
     [
         new AsyncCommand(
-            "monitor", arity: 1, Admin | NoScript | Loading | Stale | NoMulti, AclCategories.None, Monitor),
-        new ConnectionCommand("slowlog", arity: -2, NoScript | Loading | Stale, AclCategories.None,
+            "monitor",
+            arity: 1,
+            Admin | NoScript | Loading | Stale | NoMulti,
+            AclCategories.None,
+            KeySpec.None,
+            MonitorAsync),
+        new AsyncCommand("slowlog", arity: -2, NoScript | Loading | Stale, AclCategories.None,
         [
-            new("get", arity: -2, AclCategories.Admin, "GET [<count>]", GetSlowLog) { MaxArity = 3 },
-            new("len", arity: 2, AclCategories.Admin, "LEN", (connection, _) => connection.Server.SlowLog.Count),
-            new("reset", arity: 2, AclCategories.Admin, "RESET", ResetSlowLog),
+            new("get", arity: -2, AclCategories.Admin, "GET [<count>]", GetSlowLogAsync) { MaxArity = 3 },
+            new("len", arity: 2, AclCategories.Admin, "LEN", CountSlowLogAsync),
+            new("reset", arity: 2, AclCategories.Admin, "RESET", ResetSlowLogAsync),
         ]),
 
         // Apart from HISTOGRAM, these reply as Redis does when its latency monitor is disabled.
-        new ConnectionCommand("latency", arity: -2, NoScript | Loading | Stale, AclCategories.None,
+        new AsyncCommand("latency", arity: -2, NoScript | Loading | Stale, AclCategories.None,
         [
-            new("doctor", arity: 2, AclCategories.Admin, "DOCTOR", LatencyDoctor),
-            new("histogram", arity: -2, AclCategories.Admin, "HISTOGRAM [<command> ...]", GetLatencyHistograms),
-            new("history", arity: 3, AclCategories.Admin, "HISTORY <event>", (_, _) => Array.Empty<Reply>()),
-            new("latest", arity: 2, AclCategories.Admin, "LATEST", (_, _) => Array.Empty<Reply>()),
-            new("reset", arity: -2, AclCategories.Admin, "RESET", (_, _) => 0),
+            new("doctor", arity: 2, AclCategories.Admin, "DOCTOR", Sync(LatencyDoctor)),
+            new("histogram", arity: -2, AclCategories.Admin, "HISTOGRAM [<command> ...]", GetLatencyHistogramsAsync),
+            new("history", arity: 3, AclCategories.Admin, "HISTORY <event>", Sync((_, _) => Array.Empty<Reply>())),
+            new("latest", arity: 2, AclCategories.Admin, "LATEST", Sync((_, _) => Array.Empty<Reply>())),
+            new("reset", arity: -2, AclCategories.Admin, "RESET", Sync((_, _) => 0)),
             new("graph", AclCategories.Admin),
         ]),
     ];
 
     // The feed is a subscription, so a slow monitor never delays the clients that it observes.
-    private static Reply Monitor(RedisConnection connection, Arguments request)
+    private static async Task<Reply> MonitorAsync(RedisConnection connection, Arguments request)
     {
-        connection.Server.PubSub.Subscribe(ChannelKind.Monitor, ByteString.Empty, connection.GetOrCreateSubscriber());
+        var monitors = connection.Server.Monitors;
+        monitors.Subscribe(connection.GetOrCreateSubscriber(), connection.IsReader);
+        if (connection is { IsReader: true, Relay.IsRestoring: false })
+        {
+            connection.Calls.SkipTiming();
+            await monitors.RequestReadersAsync();
+        }
+
         return Reply.Ok;
     }
 
-    private static Reply GetSlowLog(RedisConnection connection, Arguments request)
+    private static async Task<Reply> GetSlowLogAsync(RedisConnection connection, Arguments request)
     {
         var count = request.GetOptionalInteger(2, "ERR count should be greater than or equal to -1", min: -1)
             ?? DefaultSlowLogCount;
-        var limit = count is < 0 or > SlowLog.MaxLength ? SlowLog.MaxLength : (int)count;
         connection.Relay?.IsReplySecret = true; // It has the arguments of other requests.
-        return connection.Server.SlowLog.GetNewest(limit);
+        var entries = await ReadSlowLogAsync(connection, count < 0 ? long.MaxValue : count);
+        return entries.Select(entry => entry.ToReply()).ToArray();
     }
 
-    private static Reply ResetSlowLog(RedisConnection connection, Arguments request)
+    private static async Task<Reply> CountSlowLogAsync(RedisConnection connection, Arguments request) =>
+        (await ReadSlowLogAsync(connection, long.MaxValue)).Count();
+
+    private static async Task<IEnumerable<SlowLogEntry>> ReadSlowLogAsync(RedisConnection connection, long count)
     {
-        connection.Server.SlowLog.Clear();
+        var limit = (int)Math.Min(count, connection.Server.SlowLog.Length);
+        var logs = await connection.CollectAsync(NodeReports.SlowLogEntries, new(limit, connection.Endpoint));
+
+        // Each node counts its own IDs, but tools expect them to grow, and take a known one for a known entry.
+        return connection.Endpoint is null
+            ? logs[0]
+            : logs.SelectMany(log => log)
+                .DistinctBy(entry => (entry.NodeId, entry.Id, entry.TimeUs))
+                .OrderByDescending(entry => (entry.TimeUs, entry.Id))
+                .Take(limit)
+                .Select(entry => entry with { Id = entry.TimeUs });
+    }
+
+    private static async Task<Reply> ResetSlowLogAsync(RedisConnection connection, Arguments request)
+    {
+        await connection.CollectAsync(NodeReports.ResetSlowLog, connection.Endpoint);
         return Reply.Ok;
     }
 
-    private static Reply GetLatencyHistograms(RedisConnection connection, Arguments request)
+    private static async Task<Reply> GetLatencyHistogramsAsync(RedisConnection connection, Arguments request)
     {
-        var server = connection.Server;
         var named = Enumerable.Range(2, request.Count - 2)
-            .Select(i => server.Commands.Find(request[i].Span))
+            .Select(i => connection.Server.Commands.Find(request[i].Span)?.Name)
             .ToHashSet();
+        var latencies = await connection.CollectAsync(NodeReports.Latencies, true);
         var fields = new List<Reply>();
-        foreach (var (command, histogram) in server.Statistics.GetLatencies())
+        foreach (var command in latencies.SelectMany(node => node).GroupBy(pair => pair.Key, pair => pair.Value))
         {
-            if (named.Count == 0 || named.Contains(command))
+            if (named.Count == 0 || named.Contains(command.Key))
             {
+                var histogram = LatencyHistogram.Sum(command);
                 var buckets = histogram.GetCumulativeCounts()
                     .SelectMany(bucket => new Reply[] { bucket.Microseconds, bucket.Count });
-                fields.Add(command.Name);
+                fields.Add(command.Key);
                 fields.Add(Reply.Map("calls", histogram.Count, "histogram_usec", Reply.Map([.. buckets])));
             }
         }

@@ -2,7 +2,6 @@ using KvStore.Commands;
 using KvStore.Resp;
 using KvStore.Storage;
 using static KvStore.Commands.CommandFlags;
-using static KvStore.Node.Redis.AsyncCommand;
 
 namespace KvStore.Node.Redis;
 
@@ -29,7 +28,7 @@ internal static class PubSubCommands
             {
                 MaxArity = 3,
             },
-            new("numpat", arity: 2, AclCategories.PubSub, "NUMPAT", Sync(CountPatterns)),
+            new("numpat", arity: 2, AclCategories.PubSub, "NUMPAT", CountPatternsAsync),
             new("numsub", arity: -2, AclCategories.PubSub, "NUMSUB [<channel> ...]", CountSubscribersAsync),
             new("shardchannels", arity: -2, AclCategories.PubSub, "SHARDCHANNELS [<pattern>]",
                 ListChannels(ChannelKind.Sharded))
@@ -118,9 +117,9 @@ internal static class PubSubCommands
         return Reply.Push(request.GetString(0).ToLowerInvariant(), name, count);
     }
 
-    private static AsyncHandler ListChannels(ChannelKind kind) => Sync((connection, request) =>
+    private static AsyncHandler ListChannels(ChannelKind kind) => async (connection, request) =>
     {
-        var names = connection.Server.PubSub.GetActiveNames(kind);
+        var names = await CollectNamesAsync(connection, kind);
         var budget = new MatchBudget(4 * MatchBudget.BaseOperations);
         var matches = names
             .Where(name => request.Count == 2 || Glob.IsMatch(request[2].Span, name.Span, budget))
@@ -128,10 +127,17 @@ internal static class PubSubCommands
             .ToArray();
         budget.ThrowIfExhausted();
         return matches;
-    });
+    };
 
-    private static Reply CountPatterns(RedisConnection connection, Arguments request) =>
-        connection.Server.PubSub.GetActiveNames(ChannelKind.Pattern).Count;
+    private static async Task<Reply> CountPatternsAsync(RedisConnection connection, Arguments request) =>
+        (await CollectNamesAsync(connection, ChannelKind.Pattern)).Count;
+
+    private static async Task<HashSet<ByteString>> CollectNamesAsync(RedisConnection connection, ChannelKind kind)
+    {
+        var names = await connection.CollectAsync(NodeReports.Subscriptions, kind);
+        var all = names.SelectMany(node => node, (_, name) => UnsafeByteOperations.UnsafeWrap(name));
+        return new HashSet<ByteString>(all, KeyComparer.Instance);
+    }
 
     private static async Task<Reply> CountSubscribersAsync(RedisConnection connection, Arguments request)
     {

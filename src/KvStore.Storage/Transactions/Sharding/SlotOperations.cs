@@ -155,7 +155,10 @@ public static class SlotOperations
         txn.ReplaceRows(ElementRow.UsersId, settings.Users);
         txn.ReplaceRows(ElementRow.FunctionsId, settings.Functions);
         var other = DatabaseCatalog.Decode(new StateRow(default, 0, settings.Catalog.Memory));
-        txn.PutCatalog(txn.Catalog.WithKeyspaceEvents(other.KeyspaceEvents).WithEviction(other.Eviction));
+        txn.PutCatalog(txn.Catalog
+            .WithKeyspaceEvents(other.KeyspaceEvents)
+            .WithEviction(other.Eviction)
+            .WithParameters(other.Parameters));
     }
 
     /// <summary>Makes a shard that was removed start like a new one, because it has missed the changes since.</summary>

@@ -1,0 +1,26 @@
+using KvStore.Resp;
+
+namespace KvStore.Node.Redis;
+
+/// <summary>A slow command. Nodes exchange it as JSON.</summary>
+/// <param name="Id">Counts the entries of the node since it started.</param>
+/// <param name="TimeUs">The cluster time at which the command ended, in microseconds. It never jumps back.</param>
+/// <param name="Endpoint">The endpoint that shows the entry; null for a follower's own client.</param>
+internal sealed record SlowLogEntry(
+    string NodeId,
+    long Id,
+    long TimeUs,
+    long UnixTimeMs,
+    long DurationUs,
+    byte[][] Arguments,
+    string ClientAddress,
+    string ClientName,
+    ProxyEndpoint? Endpoint)
+{
+    /// <summary>Returns the entry in the format of <c>SLOWLOG GET</c>.</summary>
+    public Reply ToReply()
+    {
+        var arguments = Array.ConvertAll(Arguments, argument => (Reply)argument);
+        return new Reply[] { Id, UnixTimeMs / 1_000, DurationUs, arguments, ClientAddress, ClientName };
+    }
+}

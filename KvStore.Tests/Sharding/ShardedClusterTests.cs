@@ -120,6 +120,13 @@ public sealed class ShardedClusterTests(ThreeShards shards) : IClassFixture<Thre
         Assert.Equal(!isUnplanned, forwarder.TryDeliver(clusterId, leaderTerm: 1, isUnplanned: true, () => { }));
     }
 
+    [Theory]
+    [InlineData("eviction show")]
+    [InlineData("member list")]
+    [InlineData("transfer-leader leader")]
+    public async Task A_command_for_one_shard_says_so(string command) =>
+        Assert.Contains("only shard1", (await First.RunToolAsync(command, TestRun.Token)).Error);
+
     [Fact]
     public async Task A_message_that_could_not_reach_the_other_shards_is_refused()
     {

@@ -44,6 +44,7 @@ internal sealed class EvictionShowCommand : ClusterCommand
     {
         var client = CreateClient();
         var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader();
+        await WarnIfShardAsync(client, leader.Address, cancellationToken);
         WriteResult(await client.Nodes.GetEvictionAsync(leader.Address, cancellationToken), WriteText);
         return ExitCode.Success;
     }

@@ -36,6 +36,12 @@ internal sealed class MemberListCommand : ClusterCommand
     {
         var client = CreateClient();
         var info = await client.GetMembersAsync(cancellationToken);
+        var status = await client.GetStatusAsync(cancellationToken);
+        if (info.Leader is not null && status.Find(info.Leader) is { Status: not null } leader)
+        {
+            await WarnIfShardAsync(client, leader.Address, cancellationToken);
+        }
+
         WriteResult(info, WriteText);
         return info.Leader is null ? ExitCode.ProblemsFound : ExitCode.Success;
     }

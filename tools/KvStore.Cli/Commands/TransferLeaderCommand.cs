@@ -36,6 +36,7 @@ internal sealed class TransferLeaderCommand : ClusterCommand
         var status = await client.GetStatusAsync(cancellationToken);
         var leader = status.GetReachableLeader();
         var target = Parsed.GetValue(_target) is { } id ? FindTarget(status, id) : ChooseTarget(status);
+        await WarnIfShardAsync(client, leader.Address, cancellationToken);
 
         // The request is sent even if the target already leads, because it also sets the preferred leader.
         try

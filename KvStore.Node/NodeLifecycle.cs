@@ -2,6 +2,7 @@ using KvStore.Node.Execution;
 using KvStore.Node.Listeners;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
+using KvStore.Node.Sharding;
 
 namespace KvStore.Node;
 
@@ -15,7 +16,8 @@ internal sealed class NodeLifecycle(
     CommandQueue commands,
     ClientConnections clients,
     PeerConnectionManager peers,
-    PeerDialer dialer) : IHostedLifecycleService
+    PeerDialer dialer,
+    MessageForwarder? forwarder = null) : IHostedLifecycleService
 {
     private static readonly TimeSpan LeadershipTransferTimeout = TimeSpan.FromSeconds(3);
 
@@ -60,6 +62,7 @@ internal sealed class NodeLifecycle(
         if (await admin.ResignLeadershipAsync(LeadershipTransferTimeout))
         {
             await clients.WaitForWritesToStopAsync();
+            await (forwarder?.DrainAsync(LeadershipTransferTimeout) ?? Task.CompletedTask);
         }
     }
 

@@ -36,9 +36,12 @@ internal sealed class RelayHandover(RedisServer server)
         }
     }
 
-    // A blocked or exporting client has no other command in flight, and is handed over before its next one. A
-    // disconnected client never learns that its message was published.
-    private static bool MayPublish(RedisConnection connection) => connection is
+    /// <summary>Returns whether a relayed client that has been asked to leave may yet publish a message.</summary>
+    /// <remarks>
+    /// A blocked or exporting client has no other command in flight, and is handed over before its next one. A
+    /// disconnected client never learns that its message was published.
+    /// </remarks>
+    public static bool MayPublish(RedisConnection connection) => connection is
     {
         Relay.HasFinishedCommands: false, BlockedCommand: null, IsExporting: false,
         Disconnected.IsCancellationRequested: false,

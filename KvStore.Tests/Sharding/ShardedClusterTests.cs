@@ -111,13 +111,13 @@ public sealed class ShardedClusterTests(ThreeShards shards) : IClassFixture<Thre
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void The_backlog_of_an_earlier_leader_is_refused_only_if_it_was_deposed(bool isUnplanned)
+    public void The_backlog_of_an_earlier_leader_is_refused_once_its_successor_says_so(bool endsEarlierTerms)
     {
         var forwarder = Third.Nodes.Leader.Services.GetRequiredService<MessageForwarder>();
         var clusterId = $"{Guid.NewGuid()}";
 
-        Assert.True(forwarder.TryDeliver(clusterId, leaderTerm: 2, isUnplanned, () => { }));
-        Assert.Equal(!isUnplanned, forwarder.TryDeliver(clusterId, leaderTerm: 1, isUnplanned: true, () => { }));
+        Assert.True(forwarder.TryDeliver(clusterId, leaderTerm: 2, endsEarlierTerms, () => { }));
+        Assert.Equal(!endsEarlierTerms, forwarder.TryDeliver(clusterId, leaderTerm: 1, true, () => { }));
     }
 
     [Theory]

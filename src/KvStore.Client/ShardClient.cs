@@ -42,9 +42,7 @@ public sealed class ShardClient(NodeClient nodes)
     /// <param name="sender">The sender's name. A shard that knows of its removal refuses.</param>
     /// <param name="clusterId">The ID of its replication group. A shard that knows its successor refuses.</param>
     /// <param name="term">The term in which its leader has served the publishers, if any.</param>
-    /// <param name="isUnplanned">
-    /// Whether that term began without a transfer. The shard then refuses the late messages of earlier terms.
-    /// </param>
+    /// <param name="endsEarlierTerms">Whether the shard is to refuse earlier terms from now on.</param>
     /// <param name="messages">Each channel and its message, both after a 32-bit big-endian length.</param>
     /// <param name="cancellationToken">Cancels the request.</param>
     public Task PublishAsync(
@@ -53,13 +51,13 @@ public sealed class ShardClient(NodeClient nodes)
         string sender,
         string clusterId,
         long? term,
-        bool isUnplanned,
+        bool endsEarlierTerms,
         ReadOnlyMemory<byte> messages,
         CancellationToken cancellationToken)
     {
         var query = $"map_id={Uri.EscapeDataString(mapId)}&sender={Uri.EscapeDataString(sender)}"
             + $"&cluster_id={Uri.EscapeDataString(clusterId)}"
-            + (term is null ? "" : $"&term={term}&unplanned={isUnplanned}");
+            + (term is null ? "" : $"&term={term}&unplanned={endsEarlierTerms}");
         var request = nodes.Post(leader, $"/admin/shard/messages?{query}");
         request.Content = new ReadOnlyMemoryContent(messages);
         return SendAsync(request, cancellationToken);

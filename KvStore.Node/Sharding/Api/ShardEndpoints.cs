@@ -128,6 +128,7 @@ internal static class ShardEndpoints
         long? term,
         bool? unplanned,
         ShardRouter router,
+        NodeStatus node,
         MessageForwarder forwarder,
         PubSubBroker broker)
     {
@@ -145,9 +146,19 @@ internal static class ShardEndpoints
             return ApiProblem.Unprocessable("The body is not a list of channels and messages.");
         }
 
-        return forwarder.TryDeliver(clusterId, term, unplanned == true, Deliver)
-            ? Results.NoContent()
-            : new ApiProblem(StatusCodes.Status409Conflict, "The sender's successor has already sent later messages.");
+        if (!forwarder.TryDeliver(clusterId, term, endsEarlierTerms: unplanned == true, Deliver))
+        {
+            return new ApiProblem(
+                StatusCodes.Status409Conflict, "The sender's successor has already sent later messages.");
+        }
+
+        // The sender's next request can go to this node's successor, and must not overtake these messages there.
+        if (!node.Current.IsWritableLeader)
+        {
+            await broker.FlushToPeersAsync();
+        }
+
+        return Results.NoContent();
 
         void Deliver() => messages.ForEach(message => broker.Broadcast(message));
     }

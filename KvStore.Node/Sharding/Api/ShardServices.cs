@@ -2,6 +2,7 @@ using System.Diagnostics.Metrics;
 using KvStore.Client;
 using KvStore.Node.Backups;
 using KvStore.Node.Configuration;
+using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Redis;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
@@ -96,6 +97,9 @@ internal static class ShardServices
         app.MapShardEndpoints(admin);
         admin.MapMoveEndpoints();
         var forwarder = services.GetRequiredService<MessageForwarder>();
+        var redis = services.GetRequiredService<RedisServer>();
+        forwarder.HasPublishersBefore = term =>
+            redis.Connections.Any(client => client.Relay?.LeaderTerm < term && RelayHandover.MayPublish(client));
         var catchUp = services.GetRequiredService<NodeStatus>().CatchUp;
 
         // A node that has not caught up may have admitted clients that the cluster has since locked out.

@@ -40,7 +40,7 @@ public sealed class BackupCommandTests(BackupCommandTests.Backups backups)
         Assert.Equal(expected[1..3], await GetChangesAsync("--flushes"));
         string[] writesToA = [.. expected[1..3], expected[5], expected[8]];
         Assert.Equal(writesToA, await GetChangesAsync("--key", "a"));
-        Assert.Equal(expected[..1], await GetChangesAsync("--since", "1d", "--limit", "1"));
+        Assert.Equal(changes.Take(1), await GetChangesAsync("--since", "1d", "--limit", "1"));
         Assert.Empty(await GetChangesAsync("--until", "1d"));
         Assert.Empty(await GetChangesAsync("--since", "2999-01-01T00:00Z"));
     }

@@ -23,6 +23,7 @@ internal static class HandlerLimits
             (int)Math.Clamp(memoryBytes / 4 * 3, ExecutionBudget.MinLimitBytes, ExecutionBudget.MaxLimitBytes);
         txn.Budget.RemainingReadBytes = txn.Budget.LimitBytes;
         string error;
+        var isTooLarge = false;
         try
         {
             var reply = handler(txn, request);
@@ -40,6 +41,7 @@ internal static class HandlerLimits
             }
 
             error = DescribeViolation(txn);
+            isTooLarge = true;
         }
         catch (SlotMovedException e) when (txn.Caller is RedisConnection { Routing: { } routing })
         {
@@ -48,13 +50,22 @@ internal static class HandlerLimits
         catch (ExecutionAbortedException e)
         {
             error = txn.Budget.IsTooLarge ? DescribeViolation(txn) : e.Message;
+            isTooLarge = txn.Budget.IsTooLarge || e is ReplyTooLargeException;
         }
         catch (CorruptionException)
         {
             error = DamagedDataError;
         }
 
-        txn.Rollback();
+        if (isTooLarge)
+        {
+            txn.RollbackWrites(); // An earlier write, even of this client, may be about to shrink what it has read.
+        }
+        else
+        {
+            txn.Rollback();
+        }
+
         return Reply.Error(error);
     }
 
@@ -67,7 +78,7 @@ internal static class HandlerLimits
     {
         if (bytes > txn.Budget.LimitBytes)
         {
-            throw new ExecutionAbortedException(DescribeLimit("ERR the reply is too large", bytes, txn));
+            throw new ReplyTooLargeException(DescribeLimit("ERR the reply is too large", bytes, txn));
         }
     }
 
@@ -84,4 +95,6 @@ internal static class HandlerLimits
     private static string DescribeLimit(string problem, long bytes, Transaction txn) =>
         CommandException.DescribeLimit(problem, bytes, txn.Budget.LimitBytes, "bytes or more")
         + (txn.Budget.LimitBytes < ExecutionBudget.MaxLimitBytes ? $", which grows with {MemoryBudget.Setting}" : "");
+
+    private sealed class ReplyTooLargeException(string message) : ExecutionAbortedException(message);
 }

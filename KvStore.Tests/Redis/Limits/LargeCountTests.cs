@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using KvStore.Commands;
+using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Storage;
 
@@ -284,6 +285,29 @@ public sealed class LargeCountTests : IDisposable
         Assert.InRange(_store.RowsRead, 1, 10);
         var duplicate = _store.Run("FUNCTION", "LOAD", $"#!lua name=other\nlocal i = 7 {Register}");
         Assert.Equal("-ERR Function F7 already exists", duplicate);
+    }
+
+    [Fact]
+    public void A_refusal_for_size_is_invalid_once_the_key_has_been_deleted()
+    {
+        _store.Run("SET", "k", "too long");
+        var txn = _store.BeginTransaction();
+        var request = Arguments.Create([.. ((string[])["GETSET", "k", "v"]).Select(Encoding.UTF8.GetBytes)]);
+
+        var reply = HandlerLimits.Run(RunWithOneByteLeft, txn, request);
+        txn.CreateEntry();
+        Assert.StartsWith(ReadsTooMuch, CommandHarness.Format(reply));
+        Assert.Null(txn.Entry);
+        Assert.True(txn.Validate(_store.NowMs));
+
+        _store.Run("DEL", "k");
+        Assert.False(txn.Validate(_store.NowMs));
+
+        static Reply RunWithOneByteLeft(Transaction txn, Arguments request)
+        {
+            txn.Budget.RemainingReadBytes = 1;
+            return ((DataCommand)UnrestrictedCaller.Resolve(request)).Handler(txn, request);
+        }
     }
 
     private Reply ExecuteWithLimit(int limitBytes, params string[] arguments)

@@ -248,6 +248,21 @@ public sealed class Transaction(KeySource source)
     /// <summary>Discards the reads and writes, for a command that answers with an error instead.</summary>
     public void Rollback() => Reset(_clock.StartUs);
 
+    /// <summary>
+    /// Like <see cref="Rollback"/>, but the reads are still validated. A command that is refused for the size of what
+    /// it has read then runs again if that has changed.
+    /// </summary>
+    public void RollbackWrites()
+    {
+        DiscardWrites();
+        Database = 0;
+        Namespace = Catalog.GetNamespace(0);
+        Lookups = default;
+        Entry = null;
+        _budget.Reset();
+        CopiesSlices = false;
+    }
+
     /// <summary>Discards the writes but not the reads, for a command whose error depends on what it has read.</summary>
     public void DiscardWrites()
     {
@@ -629,15 +644,9 @@ public sealed class Transaction(KeySource source)
     {
         _reads.Begin(Pinned);
         _startCatalog = Pinned?.Catalog ?? source.Catalog;
-        DiscardWrites();
-        Database = 0;
-        Namespace = Catalog.GetNamespace(0);
+        RollbackWrites();
         _clock = new TransactionClock(nowUs);
         ReadPosition = default;
-        Lookups = default;
-        Entry = null;
-        _budget.Reset();
-        CopiesSlices = false;
     }
 
     private ReadResult ReadFromSource(ReadOnlySpan<byte> storedKey)

@@ -24,7 +24,6 @@ internal sealed record Handshake
     private const string FormatHeader = "KvStore-Format";
     private const string WrittenFormatHeader = "KvStore-Written-Format";
     private const string KnownIpsHeader = "KvStore-Known-Ips";
-    private const string QueriesHeader = "KvStore-Queries";
 
     /// <summary>The sender's node ID.</summary>
     public required string From { get; init; }
@@ -74,9 +73,6 @@ internal sealed record Handshake
     /// <summary>The IP addresses of the sender's connected peers; see <see cref="PeerIpCache"/>.</summary>
     public string? KnownIps { get; init; }
 
-    /// <summary>Whether the sender reads <see cref="PeerQueries"/>, which the previous release does not.</summary>
-    public bool AnswersQueries { get; init; }
-
     /// <summary>Reads a handshake. A missing or malformed header yields its property's default.</summary>
     /// <param name="getHeader">Returns the value of a header, or null.</param>
     public static Handshake Read(Func<string, string?> getHeader)
@@ -99,7 +95,6 @@ internal sealed record Handshake
             Format = GetNumber<int>(FormatHeader),
             WrittenFormat = GetNumber<int>(WrittenFormatHeader),
             KnownIps = getHeader(KnownIpsHeader),
-            AnswersQueries = getHeader(QueriesHeader) is not null,
         };
 
         // Clients receive these URLs in redirects and in Redis replies.
@@ -138,7 +133,6 @@ internal sealed record Handshake
             (FormatHeader, $"{Format}"),
             (WrittenFormatHeader, $"{WrittenFormat}"),
             (KnownIpsHeader, KnownIps),
-            (QueriesHeader, AnswersQueries ? "1" : null),
         ];
         return headers.Where(header => header.Value is { Length: > 0 }).Select(header => (header.Name, header.Value!));
     }

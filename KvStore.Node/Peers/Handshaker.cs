@@ -38,7 +38,6 @@ internal sealed class Handshaker(
             Format = options.Format,
             WrittenFormat = store.State.Visible.Format,
             KnownIps = ips.DescribeConnected(),
-            AnswersQueries = true,
         };
     }
 

@@ -37,7 +37,7 @@ internal sealed partial class PeerQueries(
         batcher => loop.Post(_ => Broadcast(peers, batcher.Dequeue().Frames)), time);
 
     /// <summary>Whether a member was last seen with a release that answers no questions.</summary>
-    public bool HasOlderPeer => peers.Members.Any(peer => peer.AnswersQueries == false);
+    public bool HasOlderPeer => peers.Members.Any(peer => peer.Format is > 0 and < FormatVersions.PeerQueries);
 
     /// <summary>Sets how this node answers a question. The function must not block.</summary>
     public void Handle<TRequest, TAnswer>(PeerQuery<TRequest, TAnswer> query, Func<TRequest, Task<TAnswer>> answer)
@@ -154,7 +154,7 @@ internal sealed partial class PeerQueries(
 
     private static void Broadcast(PeerDirectory peers, ReadOnlyMemory<byte> frames)
     {
-        foreach (var peer in peers.Members.Where(peer => peer.AnswersQueries == true))
+        foreach (var peer in peers.Members.Where(peer => peer.Format >= FormatVersions.PeerQueries))
         {
             peer.Connection?.Publish(frames);
         }
@@ -164,7 +164,7 @@ internal sealed partial class PeerQueries(
     private static partial void LogFailed(ILogger logger, string peerId, Exception exception);
 
     private bool IsUp(RemoteNode peer) =>
-        peer.AnswersQueries == true && peer.Connection?.Silence < options.Timeouts.Inactivity;
+        peer.Format >= FormatVersions.PeerQueries && peer.Connection?.Silence < options.Timeouts.Inactivity;
 
     private async Task HandleAsync(RemoteNode sender, Publication message)
     {

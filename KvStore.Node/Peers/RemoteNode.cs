@@ -39,9 +39,6 @@ internal sealed class RemoteNode(string id, string ownId, TimeProvider time)
     /// <summary>The newest format version that the node can read, according to its last handshake.</summary>
     public int Format { get; private set; }
 
-    /// <summary>See <see cref="Handshake.AnswersQueries"/>; null until the node has been connected.</summary>
-    public bool? AnswersQueries { get; private set; }
-
     /// <summary>The address that the node's own settings give it; null if they give none.</summary>
     public string? ConfiguredUrl { get; private set; }
 
@@ -77,7 +74,6 @@ internal sealed class RemoteNode(string id, string ownId, TimeProvider time)
     public void ApplyHandshake(Handshake handshake)
     {
         Format = handshake.Format;
-        AnswersQueries = handshake.AnswersQueries;
         _publicUrl = handshake.PublicUrl ?? _publicUrl;
         RedisUrl = Uri.TryCreate(handshake.RedisUrl, UriKind.Absolute, out var url) ? url : null;
         ConfiguredUrl = handshake.ConfiguredUrl?.GetLeftPart(UriPartial.Authority);

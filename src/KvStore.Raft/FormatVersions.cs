@@ -25,6 +25,12 @@ public static class FormatVersions
     /// <summary>The first format in which the log records the steps of the wall clocks (Rule 15).</summary>
     public const int ClockSteps = 11;
 
+    /// <summary>The first format whose nodes ask each other for their part of an answer, such as a slow log.</summary>
+    public const int PeerQueries = 11;
+
+    /// <summary>The first format whose nodes can follow a log that has skipped indexes after a restore.</summary>
+    public const int IndexGaps = 11;
+
     /// <summary>The latest format that this release can read.</summary>
     public const int Latest = 11;
 }

@@ -346,6 +346,8 @@ public sealed class NodeStore : IDisposable
         var isRestored = state.ClusterId.Length == 0;
         var keptIndex = isRestored ? State.LastIndex : State.LastIndex - 1; // Without the recovery's configuration.
         var end = IndexGap.GetEnd(state.Term, State.LastIndex, wallClockMs);
+        var format = Math.Max(state.Format, FormatVersions.IndexGaps);
+        var configs = state.Configs.Select(entry => entry with { Config = entry.Config with { Format = format } });
         State.SkipTo(end.Index);
         Log.Reset(end.Index);
         Log.SaveHardState(state with
@@ -355,7 +357,8 @@ public sealed class NodeStore : IDisposable
             CommitIndex = isRestored ? state.CommitIndex : end.Index,
             ClusterTimeMs = Math.Max(state.ClusterTimeMs, Bounds.TimeMs),
             Terms = Log.Terms.Truncate(keptIndex).Append(new TermStart(end.Term, keptIndex + 1)).Starts,
-            Configs = [.. state.Configs.TakeLast(1)],
+            Format = format,
+            Configs = [.. configs.TakeLast(1)],
         });
         _batch.Commit();
     }

@@ -46,5 +46,6 @@ public sealed class ShardConvertTests
 
         Assert.Equal(3, check.ExitCode);
         Assert.Contains("finds the leader with SENTINEL", check.Output);
+        Assert.Contains("Reads on followers are not checked", check.Error);
     }
 }

@@ -192,7 +192,8 @@ public sealed class ShardRestoreChoiceTests : ShardDisasterTestBase
         await SwapDataAsync(Second, await RestoreAsync("shard2"));
         await Task.WhenAll(First.RestartAsync(First, Second), Second.RestartAsync(First, Second));
         await First.GetMapAsync();
-        (await Second.RunToolAsync("shard recover shard1 --accept-data-loss", TestRun.Token)).AssertSuccess();
+        var recovery = await Second.RunToolAsync("shard recover shard1 --accept-data-loss", TestRun.Token);
+        Assert.Matches(@"takes no keys from the backups in \S+shard1\.", recovery.AssertSuccess().Error);
 
         Assert.Equal("$3 old", await Second.Primary.ExecuteAsync("GET a"));
     }

@@ -47,7 +47,8 @@ internal sealed class ShardConvertCommand : ClusterCommand
         using var redis = await target.ConnectAsync();
         using var monitor = await target.ConnectAsync();
         var seconds = Parsed.GetValue(_seconds) ?? DefaultSeconds;
-        Context.Error.WriteLine($"Watching the commands of {leader.Id} for {seconds} s.");
+        Context.Error.WriteLine(
+            $"Watching the commands of {leader.Id} for {seconds} s. Reads on followers are not checked.");
         var problems = new ShardingCheck(redis).Run(monitor, TimeSpan.FromSeconds(seconds), cancellationToken);
         var isAllowed = problems is [] || Parsed.GetValue(_force);
         if (isAllowed)

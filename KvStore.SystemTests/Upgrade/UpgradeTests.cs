@@ -228,9 +228,16 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime
     [InlineData("snapshot")]
     public async Task This_build_restores_what_the_last_release_saved_and_they_exchange_snapshots(string kind)
     {
+        // The last release starts the cluster, because it cannot follow the indexes that this build would skip.
         await SaveAndRestoreAsync(kind);
-        Cluster.Leader.Build = ThisBuild;
         await Cluster.StartAsync();
+        await ReplaceAsync(ThisBuild, Cluster.Leader);
+        var wiped = Cluster.Followers[0];
+        await wiped.KillAsync();
+        wiped.DeleteData();
+        Cluster.Start(wiped);
+        await Cluster.WaitForVotersAsync(Cluster.Nodes);
+        await Cluster.WaitForConvergenceAsync();
         await Cluster.TransferLeadershipAsync(Cluster.Followers[0]);
         await RunAsync(Verify, "data-");
 

@@ -196,8 +196,8 @@ public sealed class RaftStatus
 
     /// <summary>
     /// The index after which entries count towards <see cref="RaftLimits.MaxPendingEntries"/> on the leader: the commit
-    /// index, or a lower one if writes commit but wait for W, and could outrun the follower that they wait for. That is
-    /// one that is receiving a snapshot, or the only one for as long as it responds (Rule 12).
+    /// index, or a lower one if writes commit but wait for W, and could outrun the follower that they wait for
+    /// (Rule 12).
     /// </summary>
     public long PendingAfterIndex => _state.Leader?.Tracker.GetPendingAfterIndex() ?? CommitIndex;
 

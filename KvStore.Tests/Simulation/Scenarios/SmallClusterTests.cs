@@ -54,6 +54,24 @@ public sealed class SmallClusterTests
         Assert.InRange(cluster.World.Oracle.CommittedSuccessCount, 50, 150);
     }
 
+    // The writes commit with the near follower, but all of them wait for the distant one.
+    [Fact]
+    public void A_leader_rejects_the_writes_that_would_outrun_a_follower_that_W_needs()
+    {
+        var cluster = new Scenario(writeQuorum: 2, limits: new RaftLimits { MaxPendingEntries = 5 }, nodeCount: 3);
+        var network = cluster.World.Network;
+        network.Filter = (_, to, _) =>
+        {
+            network.MinDelayMs = network.MaxDelayMs = to == "follower2" ? 1_000 : 1;
+            return true;
+        };
+
+        cluster.Write("leader", count: 200);
+
+        Assert.InRange(cluster.LastIndexOf("leader") - cluster.LastIndexOf("follower2"), 0, 5);
+        Assert.InRange(cluster.World.Oracle.CommittedSuccessCount, 50, 150);
+    }
+
     [Fact]
     public void A_leader_of_two_keeps_the_entries_that_wait_for_its_follower_however_short_its_log()
     {

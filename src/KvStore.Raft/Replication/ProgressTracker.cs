@@ -39,7 +39,6 @@ internal sealed class ProgressTracker(
     {
         var index = state.CommitIndex;
         var writeQuorum = state.Settings?.WriteQuorum ?? 0;
-        var waitsForOnlyFollower = state.Quorum.VoterCount == 2 && writeQuorum > 0;
         var heardAfter = state.Now - state.Timeouts.Inactivity; // One that merely reconnects still counts towards W.
         foreach (var follower in leader.Followers)
         {
@@ -47,17 +46,35 @@ internal sealed class ProgressTracker(
             var snapshotIndex = follower.Peer is { IsConnected: true, Role: not MemberRole.ReadReplica } peer
                 ? peer.Snapshot?.Index ?? 0
                 : 0;
-            if (waitsForOnlyFollower && follower is { IsVoter: true, IsProbed: true } && state.IsActive(follower.Peer))
+            if (snapshotIndex > 0)
             {
-                index = Math.Min(index, follower.MatchIndex);
+                var isNeeded = leader.CountAcknowledgements(snapshotIndex, heardAfter) < writeQuorum;
+                index = isNeeded ? Math.Min(index, snapshotIndex) : index;
             }
-            else if (snapshotIndex > 0 && leader.CountAcknowledgements(snapshotIndex, heardAfter) < writeQuorum)
+            else if (follower.MatchIndex < index
+                && IsResponsiveVoter(follower)
+                && CountMatches(follower.MatchIndex + 1) < writeQuorum
+                && CountMatches(follower.MatchIndex) >= writeQuorum)
             {
-                index = Math.Min(index, snapshotIndex);
+                index = follower.MatchIndex;
             }
         }
 
         return index;
+
+        bool IsResponsiveVoter(Progress follower) =>
+            follower is { IsVoter: true, IsProbed: true } && state.IsActive(follower.Peer);
+
+        int CountMatches(long matchIndex)
+        {
+            var count = 0;
+            foreach (var follower in leader.Followers)
+            {
+                count += follower.MatchIndex >= matchIndex && IsResponsiveVoter(follower) ? 1 : 0;
+            }
+
+            return count;
+        }
     }
 
     /// <summary>Updates a follower's progress, and with it the commit index.</summary>

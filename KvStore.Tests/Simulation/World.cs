@@ -91,7 +91,10 @@ internal sealed class World
     public bool AreFaultsOver { get; set; }
 
     /// <summary>Whether any machine has had a <see cref="Machine.WallClockStep"/>.</summary>
-    public bool HasClockSteps { get; set; }
+    public bool HasClockSteps => ReplacedClockSteps.Count > 0;
+
+    /// <summary>The values that <see cref="Machine.WallClockStep"/> has had on any machine, and until when.</summary>
+    public List<(long UntilMs, TimeSpan Step)> ReplacedClockSteps { get; } = [];
 
     /// <summary>When a wrong wall clock was last corrected.</summary>
     public TimeSpan WallClocksCorrectedAt { get; set; }

@@ -24,8 +24,13 @@ internal sealed partial class Oracle
         if (world.HasClockSteps)
         {
             // A step that is not in the log cannot be told from time that has passed while all nodes were down.
+            // The leader has read the clocks in its pre-vote, which may have been before the latest step.
             var offsetMs = raft.State.Clock.UnixOffsetMs;
-            var stepsMs = world.Machines.Select(machine => (long)machine.WallClockStep.TotalMilliseconds);
+            var stepsMs = world.ReplacedClockSteps
+                .Where(replaced => world.Time.NowMs - replaced.UntilMs <= MaxClockErrorMs)
+                .Select(replaced => replaced.Step)
+                .Concat(world.Machines.Select(machine => machine.WallClockStep))
+                .Select(step => (long)step.TotalMilliseconds);
             _unloggedStepMs = Math.Max(_unloggedStepMs, stepsMs.Max(stepMs => Math.Abs(stepMs - offsetMs)));
         }
     }

@@ -95,8 +95,8 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         get => _time.WallClockStep;
         set
         {
+            world.ReplacedClockSteps.Add((world.Time.NowMs, _time.WallClockStep));
             _time.WallClockStep = value;
-            world.HasClockSteps |= value != TimeSpan.Zero;
         }
     }
 

@@ -35,4 +35,11 @@ internal static class KubernetesCluster
         await KubectlAsync($"label namespace {name} pod-security.kubernetes.io/enforce=restricted");
         return name;
     }
+
+    /// <summary>Deletes a namespace. With pods that have a long grace period in it, that would take minutes.</summary>
+    public static async Task DeleteNamespaceAsync(string name)
+    {
+        await KubectlAsync($"delete statefulset --all --cascade=foreground --namespace {name}");
+        await KubectlAsync($"delete namespace {name}");
+    }
 }

@@ -13,7 +13,7 @@ public sealed class ReleaseTests : IAsyncLifetime
 
     public async ValueTask InitializeAsync() => _namespace = await KubernetesCluster.CreateNamespaceAsync();
 
-    public async ValueTask DisposeAsync() => await KubernetesCluster.KubectlAsync($"delete namespace {_namespace}");
+    public async ValueTask DisposeAsync() => await KubernetesCluster.DeleteNamespaceAsync(_namespace);
 
     [Fact]
     public async Task Data_and_credentials_survive_scaling_a_rollback_a_lost_volume_and_a_reinstallation()
@@ -92,10 +92,9 @@ public sealed class ReleaseTests : IAsyncLifetime
         await Release.InstallAsync($"{Values},replicas=3");
         var containers = await Release.KubectlAsync(GetContainers);
 
-        // Without a volume, kvstore-0 cannot start again. A rollout begins with the last pod.
-        await Release.KubectlAsync("create quota volumes --hard persistentvolumeclaims=0");
-        await Release.KubectlAsync("delete pvc data-kvstore-0 --wait=false");
-        await Release.KubectlAsync("delete pod kvstore-0");
+        // The pod stays, but is down, as on a machine without power. A rollout begins with the last pod.
+        await Release.KubectlAsync("set image pod/kvstore-0 node=kvstore-node:missing");
+        await Release.KubectlAsync("wait --for condition=Ready=false pod/kvstore-0 --timeout 2m");
         await Release.HelmAsync("upgrade", RenderedChart.Folder, "--reuse-values", "--set", "allowFlush=true");
         await Eventually.WaitForAsync(
             () => Release.KubectlAsync("logs kvstore-2"),
@@ -106,7 +105,7 @@ public sealed class ReleaseTests : IAsyncLifetime
         await WriteAsync(Release, "Soroca");
         Assert.Equal(containers, await Release.KubectlAsync(GetContainers));
 
-        await Release.KubectlAsync("delete quota volumes");
+        await Release.KubectlAsync("delete pod kvstore-0");
         await Release.WaitUntilReadyAsync();
         Assert.Equal("true", await Release.KubectlAsync("exec kvstore-1 -- printenv ALLOW_FLUSH"));
         await AssertValueAsync(Release, "Soroca");

@@ -571,7 +571,11 @@ internal sealed class Replica
     private void CheckOnLoop([CallerMemberName] string member = "") => Invariant.Check(
         _iteratingThread == Thread.CurrentThread, $"{member} was called off the replication loop; use Post.");
 
-    private void UpdateClock() => Clock.SetOffset(Raft.ClockOffset, Raft.Role == Role.Leader ? Raft.Term : null);
+    private void UpdateClock()
+    {
+        Clock.SetOffset(Raft.ClockOffset, Raft.Role == Role.Leader ? Raft.Term : null);
+        RaftNode.HeldTimeMs = Clock.HeldTimeMs;
+    }
 
     private void Tick()
     {

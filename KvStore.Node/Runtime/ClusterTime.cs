@@ -40,6 +40,9 @@ internal sealed class ClusterTime(TimeProvider time)
     /// <inheritdoc cref="RaftStatus.ClockOffset"/>
     public TimeSpan Offset => new(Volatile.Read(ref _offsetTicks));
 
+    /// <inheritdoc cref="RaftNode.HeldTimeMs"/>
+    public long HeldTimeMs => Volatile.Read(ref _minTimeTicks) / TimeSpan.TicksPerMillisecond;
+
     /// <summary>
     /// Sets the <see cref="Offset"/>. After a correction the time stands still instead of going back, which would
     /// revive a key that has just expired. Call it on the loop.

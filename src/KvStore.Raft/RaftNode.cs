@@ -68,6 +68,9 @@ public sealed class RaftNode
     /// <summary>The Unix time minus the cluster time, as the end of this node's log has it (Rule 15).</summary>
     public long UnixOffsetMs { set => _state.Clock.UnixOffsetMs = value; }
 
+    /// <summary>The time that this node shows while its clock is behind it, so that it never goes back.</summary>
+    public long HeldTimeMs { set => _state.HeldTimeMs = value; }
+
     /// <summary>The monotonic time by which the driver must run the next step.</summary>
     public TimeSpan NextTimer
     {

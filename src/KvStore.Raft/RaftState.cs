@@ -57,6 +57,9 @@ internal sealed class RaftState(
     /// <inheritdoc cref="VoteResponse.LeaderTimeMs"/>
     public long LeaderTimeMs { get; set; }
 
+    /// <inheritdoc cref="RaftNode.HeldTimeMs"/>
+    public long HeldTimeMs { get; set; }
+
     /// <inheritdoc cref="AppendResponse.LedUntilMs"/>
     public long LedUntilMs { get; private set; }
 
@@ -194,7 +197,7 @@ internal sealed class RaftState(
         Invariant.Check(term > Term, $"Election Safety: cannot move from term {Term} to term {term}.");
         if (Leader is not null)
         {
-            LedUntilMs = Clock.GetTimeMs(Now);
+            LedUntilMs = Math.Max(Clock.GetTimeMs(Now), HeldTimeMs);
             LeaderTimeMs = LedUntilMs;
         }
 

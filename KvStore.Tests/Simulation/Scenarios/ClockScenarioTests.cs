@@ -120,6 +120,23 @@ public sealed class ClockScenarioTests
         Assert.InRange(cluster.World.Oracle.ReportedTime.Term, 2, long.MaxValue);
     }
 
+    // After a correction, the time that a node shows stands still until its clock has caught up.
+    [Fact]
+    public void The_target_of_a_transfer_continues_from_a_time_that_its_predecessor_was_holding()
+    {
+        var cluster = new Scenario();
+        cluster.World.Leader!.Post(leader => leader.Clock.AdvancePast(leader.Clock.NowUs + 95_000));
+        KeepReading(cluster, cluster.World.Leader);
+        cluster.Wait(0.025);
+
+        cluster.StartTransfer("follower1");
+        cluster.WaitUntil(() => cluster.World.Leader?.Name == "follower1");
+        KeepReading(cluster, cluster.World.Leader!);
+        cluster.Wait(1);
+
+        Assert.InRange(cluster.World.Oracle.ReportedTime.Term, 2, long.MaxValue);
+    }
+
     internal static void RestartAfterSleep(Scenario cluster) => RestartAfterStep(cluster, hours: 8);
 
     // The old leader serves reads until its lease ends, and its successor is asked from the moment of its election.

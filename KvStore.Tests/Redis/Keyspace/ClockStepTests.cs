@@ -107,6 +107,27 @@ public sealed partial class ClockStepTests : IAsyncLifetime
 
     [Theory]
     [MemberData(nameof(Hours))]
+    public async Task An_export_from_the_backups_has_the_keys_that_are_alive(int hours)
+    {
+        // The tool has the real time, so the node must start with a wrong clock and then step to that time.
+        await _cluster.StopAllAsync();
+        Directory.Delete(_cluster.GetDataDirectory("leader"), recursive: true);
+        _clock.Offset = TimeSpan.FromHours(-hours);
+        await _cluster.InitializeAsync();
+        await StepAsync(hours);
+        var atMs = NowMs + 3_600_000;
+        var file = Path.Combine(_folder.Path, "dump.rdb");
+        await RunAsync($"SET alive v PXAT {atMs}");
+        var id = (await RunToolAsync("create", "--node", _cluster.Leader.Url, "--json")).Json.GetProperty("cluster_id");
+
+        (await KvStoreCli.RunAsync("export", file, "--url", BackupUrl, "--cluster", $"{id}")).AssertSuccess();
+
+        var input = new RdbReader(await File.ReadAllBytesAsync(file, TestRun.Token));
+        Assert.Equal(atMs, Assert.Single(new RdbFile(input).ReadKeys()).ExpiresAtMs);
+    }
+
+    [Theory]
+    [MemberData(nameof(Hours))]
     public async Task A_restore_finds_a_time_of_the_wall_clock_and_keeps_the_TTLs(int hours)
     {
         await RunToolAsync("create", "--node", _cluster.Leader.Url);

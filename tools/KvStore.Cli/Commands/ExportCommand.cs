@@ -125,7 +125,7 @@ internal sealed class ExportCommand : PointInTimeCommand
         ExportedFile WriteFile(Restored restored)
         {
             using var store = NodeStore.Open(Path.GetFullPath(restored.Directory), nodeId: null, CacheBytes);
-            var nowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+            var nowMs = store.State.Visible.Catalog.Clock.ToClusterMs(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
             using var view = store.State.OpenView(store.State.AppliedIndex, prefixOnly: true, nowMs);
             view.CancellationToken = cancellationToken;
             var export = RdbExport.OfAll(view, Format);

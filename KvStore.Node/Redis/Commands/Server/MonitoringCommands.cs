@@ -57,17 +57,19 @@ internal static class MonitoringCommands
         var count = request.GetOptionalInteger(2, "ERR count should be greater than or equal to -1", min: -1)
             ?? DefaultSlowLogCount;
         connection.Relay?.IsReplySecret = true; // It has the arguments of other requests.
-        var entries = await ReadSlowLogAsync(connection, count < 0 ? long.MaxValue : count);
+        var entries = await ReadSlowLogAsync(connection, count < 0 ? long.MaxValue : count, hasArguments: true);
         return entries.Select(entry => entry.ToReply()).ToArray();
     }
 
     private static async Task<Reply> CountSlowLogAsync(RedisConnection connection, Arguments request) =>
-        (await ReadSlowLogAsync(connection, long.MaxValue)).Count();
+        (await ReadSlowLogAsync(connection, long.MaxValue, hasArguments: false)).Count();
 
-    private static async Task<IEnumerable<SlowLogEntry>> ReadSlowLogAsync(RedisConnection connection, long count)
+    private static async Task<IEnumerable<SlowLogEntry>> ReadSlowLogAsync(
+        RedisConnection connection, long count, bool hasArguments)
     {
         var limit = (int)Math.Min(count, connection.Server.SlowLog.Length);
-        var logs = await connection.CollectAsync(NodeReports.SlowLogEntries, new(limit, connection.Endpoint));
+        var range = new NodeReports.SlowLogRange(limit, connection.Endpoint, hasArguments);
+        var logs = await connection.CollectAsync(NodeReports.SlowLogEntries, range);
 
         // Each node counts its own IDs, but tools expect them to grow, and take a known one for a known entry.
         return connection.Endpoint is null

@@ -32,7 +32,9 @@ internal static class NodeReports
     {
         var queries = server.Queries;
         queries.Handle(SlowLog.CopyNotice, server.SlowLog.AddCopy);
-        queries.Handle(SlowLogEntries, range => server.SlowLog.GetNewest(range.Count, range.Endpoint));
+        queries.Handle(SlowLogEntries, range => Array.ConvertAll(
+            server.SlowLog.GetNewest(range.Count, range.Endpoint),
+            entry => range.HasArguments ? entry : entry with { Arguments = [] }));
         queries.Handle(ResetSlowLog, endpoint => Run(() => server.SlowLog.Clear(endpoint)));
         queries.Handle(Denials, count => server.Users.Log.GetNewest(count));
         queries.Handle(ResetDenials, _ => Run(server.Users.Log.Clear));
@@ -71,5 +73,5 @@ internal static class NodeReports
     }
 
     /// <inheritdoc cref="SlowLog.GetNewest"/>
-    public sealed record SlowLogRange(int Count, ProxyEndpoint? Endpoint);
+    public sealed record SlowLogRange(int Count, ProxyEndpoint? Endpoint, bool HasArguments);
 }

@@ -20,6 +20,9 @@ internal static class BroadcastExecution
     /// <summary>Executes a request for which <see cref="AppliesTo"/> holds, and sends the proxy the result.</summary>
     public static async ValueTask ExecuteAsync(Command command, RedisConnection connection, Arguments request)
     {
+        CommandException.ThrowIf(
+            command.FindSubcommand(request)?.Name == "pause" && connection.Server.Queries.HasOlderPeer,
+            "TRYAGAIN A node of an earlier release would pause all its clients. Finish the upgrade first.");
         await connection.Output.DrainAsync(drainAll: true);
         var part = command is IKillsScripts script
             ? script.Kill(connection, request)

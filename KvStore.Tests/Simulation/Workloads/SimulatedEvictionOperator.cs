@@ -6,7 +6,7 @@ namespace KvStore.Tests.Simulation;
 /// <summary>Gives databases 1 and 2 random policies and small limits, own or shared. Database 0 is exempt.</summary>
 internal sealed class SimulatedEvictionOperator(World world)
 {
-    /// <summary>Creates a command like <c>CONFIG SET</c>, which does nothing during a rolling upgrade.</summary>
+    /// <summary>Creates a command like <c>CONFIG SET</c>.</summary>
     public static PendingCommand CreateCommand(int? database, string limit, string policy) => new([], arrivedAt: 1)
     {
         Execute = txn => txn.SetEviction(CreateChanges(database, limit, policy)),

@@ -435,6 +435,7 @@ internal sealed class Replica
             ? $"The disk of {_options.NodeId} is full."
             : $"The data of {_options.NodeId} is damaged.";
         RaftNode.Halt();
+        UpdateClock(); // The step may have learned the cluster time.
         PublishHealth();
         StatusPublisher.Refresh();
         Reads.Depose();

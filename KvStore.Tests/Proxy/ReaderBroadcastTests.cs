@@ -42,6 +42,40 @@ public sealed class ReaderBroadcastTests
     }
 
     [Fact]
+    public async Task A_pause_is_refused_until_the_last_node_is_upgraded()
+    {
+        var leaderFormat = FormatVersions.PeerQueries - 1;
+        await using var test = new ReaderScenario
+        {
+            Cluster = new TestCluster
+            {
+                Size = 3,
+                ChangeOptions = options =>
+                    options.NodeId == "leader" ? options with { Format = leaderFormat } : options,
+            },
+        };
+        await test.InitializeAsync();
+
+        // Only an upgraded node refuses, and a reader is on the old one while no follower is fit for it.
+        await WaitForReplyAsync("-TRYAGAIN A node of an earlier release would pause all its clients.");
+
+        await test.Cluster.StopNodeAsync("leader");
+        leaderFormat = FormatVersions.Latest;
+        await test.Cluster.StartNodeAsync("leader");
+        await test.Cluster.WaitForLeaderAsync();
+        await WaitForReplyAsync("+OK");
+
+        Task WaitForReplyAsync(string prefix) => Eventually.WaitForAsync(
+            PauseAsync, reply => reply.StartsWith(prefix, StringComparison.Ordinal), reply => reply, prefix);
+
+        async Task<string> PauseAsync()
+        {
+            using var client = await RedisClient.ConnectAsync(test.Proxy.ReaderPort);
+            return await client.ExecuteAsync("CLIENT PAUSE 1 WRITE");
+        }
+    }
+
+    [Fact]
     public async Task A_permitted_user_lists_unblocks_and_kills_all_readers_and_no_writer()
     {
         await using var test = await ReaderScenario.StartAsync();

@@ -6,7 +6,7 @@ namespace KvStore.Tests.Proxy;
 /// <summary>A leader, two followers and a proxy whose reader endpoint uses both of them.</summary>
 public sealed class ReaderScenario : IAsyncLifetime
 {
-    public TestCluster Cluster { get; } = new() { Size = 3 };
+    public TestCluster Cluster { get; init; } = new() { Size = 3 };
 
     public TestProxy Proxy { get; private set; } = null!;
 

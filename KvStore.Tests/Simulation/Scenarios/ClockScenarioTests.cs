@@ -1,4 +1,5 @@
 using KvStore.Node.Replication;
+using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
 
@@ -135,6 +136,50 @@ public sealed class ClockScenarioTests
         cluster.Wait(1);
 
         Assert.InRange(cluster.World.Oracle.ReportedTime.Term, 2, long.MaxValue);
+    }
+
+    [Theory]
+    [InlineData(8)]
+    [InlineData(-2)]
+    public void A_node_keeps_the_cluster_time_that_it_has_learned_in_the_step_that_halts_it(int hours)
+    {
+        var cluster = new Scenario();
+        var follower = cluster.World.GetMachine("follower1");
+        follower.Crash();
+        cluster.Wait(1);
+        follower.WallClockSkew = TimeSpan.FromHours(hours);
+        Replica? halted = null;
+        cluster.World.Network.Filter = (from, to, message) =>
+        {
+            if (to != follower.Name || message is not AppendEntries)
+            {
+                return true;
+            }
+
+            follower.Post(replica => FailOnLearningTime(replica, from, message));
+            return false;
+        };
+
+        follower.Start();
+        cluster.WaitUntil(() => halted is not null);
+
+        Assert.True(halted!.Raft.IsHalted);
+        Assert.InRange(halted.NowMs - cluster.World.Time.NowMs, -100, 100);
+
+        void FailOnLearningTime(Replica replica, string from, Message message)
+        {
+            if (halted is not null)
+            {
+                return;
+            }
+
+            replica.RaftNode.Step(from, message);
+            if (replica.Raft.State.Clock.IsSynchronized)
+            {
+                halted = replica;
+                throw new DiskFullException("A simulated lack of space.");
+            }
+        }
     }
 
     internal static void RestartAfterSleep(Scenario cluster) => RestartAfterStep(cluster, hours: 8);

@@ -1,9 +1,13 @@
 using System.Net;
 using System.Net.Sockets;
+using System.Text.Json;
 using KvStore.Client;
 using KvStore.Node.Integrity;
 using KvStore.Node.Redis;
 using KvStore.Node.Replication;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Time.Testing;
 
@@ -51,6 +55,31 @@ public sealed class LeaderTrackerTests
 
         Assert.Equal(":2", await client.ExecuteAsync("INCR n"));
         Assert.Equal("2", await proxy.Client.GetValueAsync("n"));
+    }
+
+    [Fact]
+    public async Task A_proxy_that_has_found_the_old_voters_of_a_recovered_cluster_leaves_them_for_the_successor()
+    {
+        await using var old = await TestCluster.StartAsync(new() { Size = 3, Settings = { ["WRITE_QUORUM"] = "1" } });
+        var info = await new NodeClient(old.Client) { StatusTimeout = Timeout }
+            .GetInfoAsync(old.Leader.Address, isLoadBalancer: false, TestRun.Token);
+        await old.StopNodeAsync("follower2"); // To the old voters, a survivor is a member that is down.
+        var url = $"http://127.0.0.1:{FreePort.Next()}";
+        await using var proxy = await TestProxy.StartAsync([new("NODES", $"{old.NodesSetting},new={url}")]);
+        Assert.NotNull(await proxy.Tracker.WaitForLeaderAsync(Timeout, TestRun.Token));
+
+        await using var successor = await ServeStatusAsync(url, info with
+        {
+            Id = "new",
+            Role = "leader",
+            Term = info.Term + 100,
+            ClusterId = "recovered",
+            FormerClusterIds = [info.ClusterId!],
+            Members = [new MemberInfo("new", url, MemberInfo.Voter)],
+        });
+
+        await Eventually.IsTrueAsync(
+            "the proxy to choose the successor", () => Task.FromResult(proxy.Tracker.Current?.NodeId == "new"));
     }
 
     [Fact]
@@ -195,5 +224,21 @@ public sealed class LeaderTrackerTests
 
         await Task.WhenAll(news[0], news[1]).WaitAsync(Timeout, TestRun.Token);
         Assert.False(news[2].IsCompleted);
+    }
+
+    // Stands in for a node that the proxy reaches and the other nodes do not.
+    private static async Task<WebApplication> ServeStatusAsync(string url, NodeInfo info)
+    {
+        var builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
+        builder.WebHost.UseKestrelCore().UseUrls(url);
+        var app = builder.Build();
+        var json = new JsonSerializerOptions { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
+        app.Run(context =>
+        {
+            context.Response.Headers[NodeInfo.WriteTimeoutHeaderName] = "5000";
+            return context.Response.WriteAsJsonAsync(info, json, context.RequestAborted);
+        });
+        await app.StartAsync(TestRun.Token);
+        return app;
     }
 }

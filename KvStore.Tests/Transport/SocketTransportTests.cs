@@ -40,6 +40,9 @@ public sealed class SocketTransportTests : IAsyncLifetime, IMemoryPoolFactory<by
         var random = new Random(1);
         random.NextBytes(sent);
         var echo = EchoAsync(new Random(2)); // Random is not thread-safe, so each side has its own.
+
+        // A socket that has been shut down counts as disconnected, and the constructor would refuse it.
+        await using var stream = new NetworkStream(_client);
         var sending = Task.Run(async () =>
         {
             for (var offset = 0; offset < sent.Length;)
@@ -52,7 +55,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IMemoryPoolFactory<by
         });
 
         var received = new MemoryStream();
-        await new NetworkStream(_client).CopyToAsync(received);
+        await stream.CopyToAsync(received);
         await Task.WhenAll(sending, echo);
         Assert.Equal(sent, received.ToArray());
     }

@@ -3,6 +3,7 @@ using KvStore.Node.Listeners;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
 using KvStore.Node.Sharding;
+using KvStore.ServiceDefaults;
 
 namespace KvStore.Node;
 
@@ -17,6 +18,7 @@ internal sealed class NodeLifecycle(
     ClientConnections clients,
     PeerConnectionManager peers,
     PeerDialer dialer,
+    TaskWatcher watcher,
     MessageForwarder? forwarder = null) : IHostedLifecycleService
 {
     private static readonly TimeSpan LeadershipTransferTimeout = TimeSpan.FromSeconds(3);
@@ -32,7 +34,7 @@ internal sealed class NodeLifecycle(
     /// <summary>Starts connecting. The handshake needs this node's own address, which is not known earlier.</summary>
     public Task StartedAsync(CancellationToken cancellationToken)
     {
-        _connecting = Task.Run(dialer.KeepConnectedAsync, CancellationToken.None);
+        _connecting = watcher.WatchAsync(Task.Run(dialer.KeepConnectedAsync, CancellationToken.None));
         return Task.CompletedTask;
     }
 

@@ -58,6 +58,8 @@ public static class ServiceExtensions
         builder.Configuration.Sources.Insert(0, new MemoryConfigurationSource { InitialData = LoggingDefaults });
         builder.ConfigureOpenTelemetry();
         builder.Services.AddHealthChecks().AddCheck("self", () => HealthCheckResult.Healthy(), [LivenessTag]);
+        builder.Services.AddSingleton<TaskWatcher>();
+        builder.Services.AddHostedService(provider => provider.GetRequiredService<TaskWatcher>());
         builder.Services.AddServiceDiscovery();
         builder.Services.ConfigureHttpClientDefaults(http =>
         {

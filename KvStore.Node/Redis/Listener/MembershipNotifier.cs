@@ -16,9 +16,9 @@ internal sealed class MembershipNotifier(RedisServer server)
 
     private long _polledAt;
 
-    /// <summary>Runs until the node stops.</summary>
-    public Task RunAsync(CancellationToken stopping) =>
-        Task.WhenAll(AnnounceChangesAsync(stopping), DisconnectUnlessMemberAsync(stopping));
+    /// <summary>Starts the tasks, which run until the node stops.</summary>
+    public Task[] Start(CancellationToken stopping) =>
+        [AnnounceChangesAsync(stopping), DisconnectUnlessMemberAsync(stopping)];
 
     // Subscribers and caching clients would otherwise wait for messages that never come, and the clients of an empty
     // node would keep finding every key missing. A client that reconnects gets an error that says why.

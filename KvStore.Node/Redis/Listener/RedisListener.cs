@@ -1,5 +1,6 @@
 using KvStore.Node.ExactlyOnce;
-using KvStore.Node.Sharding;
+using KvStore.ServiceDefaults;
+using KvStore.Storage;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 
@@ -9,8 +10,8 @@ namespace KvStore.Node.Redis;
 /// Accepts Redis clients on <c>REDIS_PORT</c>, runs a <see cref="RequestLoop"/> for each, and owns the background tasks
 /// for pub/sub, client-side caching and failovers.
 /// </summary>
-internal sealed class RedisListener(RedisServer server, ListenerFactory listeners, ILogger<RedisListener> logger)
-    : IHostedService
+internal sealed class RedisListener(
+    RedisServer server, ListenerFactory listeners, TaskWatcher watcher, ILogger<RedisListener> logger) : IHostedService
 {
     // A send never waits. The request loop applies backpressure, in a way that lets a client finish its pipeline.
     private const int MaxUnsentBytes = int.MaxValue;
@@ -53,34 +54,47 @@ internal sealed class RedisListener(RedisServer server, ListenerFactory listener
     /// <summary>Waits until every client has received its replies and every connection has closed.</summary>
     public Task StopAsync(CancellationToken cancellationToken) => _runTask;
 
+    // A damaged store has reported itself. The node must keep running, so that it can rebuild the store.
+    private static async Task IgnoreStoreFailureAsync(Task task)
+    {
+        try
+        {
+            await task;
+        }
+        catch (StorageException)
+        {
+            // Reopening the store starts all tasks again.
+        }
+    }
+
     private async Task RunAsync(MultiAddressListener listener)
     {
         await using (listener)
         {
             // The handover of subscribers needs the other nodes' responses, so pub/sub outlasts the connections.
             using var closed = new CancellationTokenSource();
-            var pubSub = server.PubSub.RunAsync(closed.Token);
+            var pubSub = watcher.WatchAsync(server.PubSub.RunAsync(closed.Token));
             var stopping = server.Stopping;
             server.Loop.Post(ScriptCache.AcceptShared);
             NodeReports.Serve(server);
-            var backgroundTasks = Task.WhenAll(
+            Task[] backgroundTasks =
+            [
                 ConfigCommands.FollowAsync(server, stopping),
                 server.Monitors.RunAsync(stopping),
                 listener.AcceptAsync(client => StartServing(client, tunnel: null), logger, stopping),
                 new FailoverNotifier(server).RunAsync(stopping),
-                new MembershipNotifier(server).RunAsync(stopping),
+                .. new MembershipNotifier(server).Start(stopping),
                 new IdleClientSweeper(server).RunAsync(stopping),
                 new RelaySweeper(server).RunAsync(stopping),
-                CloseUnauthorizedClientsAsync(stopping),
-                CloseClientsOfFormerShardAsync(stopping),
-                WakeRefusedClientsAsync(stopping),
+                .. new ClientAccessMonitor(server).Start(stopping),
                 KeyspaceNotifications.RunAsync(server.Loop, server.Store, server.Node.CatchUp, server.PubSub, stopping),
-                server.Tracking.RunAsync(stopping));
-            await backgroundTasks.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                server.Tracking.RunAsync(stopping),
+            ];
+            await watcher.WatchAsync(backgroundTasks.Select(IgnoreStoreFailureAsync));
             await listener.UnbindAsync();
             await CloseAllAsync();
             await closed.CancelAsync();
-            await pubSub.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await pubSub;
         }
     }
 
@@ -185,55 +199,6 @@ internal sealed class RedisListener(RedisServer server, ListenerFactory listener
         finally
         {
             _tunnels.TryRemove(tunnel, out _);
-        }
-    }
-
-    // A client that needs no password may stay silent, and must not be closed for having connected too early.
-    private async Task WakeRefusedClientsAsync(CancellationToken stopping)
-    {
-        var catchUp = server.Node.CatchUp;
-        while (true)
-        {
-            await server.Loop.ReadWhenAsync(_ => !catchUp.IsCatchingUp, static _ => true, stopping);
-            foreach (var connection in server.Connections.Where(static client => !client.Ticket.IsAdmitted))
-            {
-                connection.ScheduleWake();
-            }
-
-            await server.Loop.ReadWhenAsync(_ => catchUp.IsCatchingUp, static _ => true, stopping);
-        }
-    }
-
-    // A subscriber would wait in vain on a shard that has left. The other clients stay to be redirected, but only until
-    // the shard is added again, because the cluster may have revoked their logins meanwhile.
-    private async Task CloseClientsOfFormerShardAsync(CancellationToken stopping)
-    {
-        while (server.Shards is { } router)
-        {
-            await server.Loop.ReadWhenAsync(_ => HasLeft(), static _ => true, stopping);
-            Close(static client => client.Subscriber is { IsActive: true });
-            await server.Loop.ReadWhenAsync(_ => !HasLeft(), static _ => true, stopping);
-            Close(static client => !client.Session.IsOperator);
-
-            bool HasLeft() => router.Membership == ShardMembership.Former;
-        }
-
-        void Close(Func<RedisConnection, bool> predicate) =>
-            server.Connections.Where(predicate).ToList().ForEach(connection => connection.Kill());
-    }
-
-    // As in Redis, a client is disconnected when its user is deleted or loses access to a subscribed channel.
-    private async Task CloseUnauthorizedClientsAsync(CancellationToken stopping)
-    {
-        while (true)
-        {
-            var snapshot = server.Users.Current;
-            foreach (var connection in server.Connections.Where(client => !client.Session.IsValidIn(snapshot)))
-            {
-                connection.Kill();
-            }
-
-            await server.Loop.ReadWhenAsync(_ => !server.Users.IsCurrent(snapshot), static _ => true, stopping);
         }
     }
 }

@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using System.Net;
+using KvStore.ServiceDefaults;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
 
@@ -15,6 +16,7 @@ internal sealed class RedisEndpoint(
     ProxyMetrics metrics,
     TimeProvider time,
     IHostApplicationLifetime lifetime,
+    TaskWatcher watcher,
     ILogger<RedisEndpoint> logger) : IHostedService, IDisposable
 {
     // A client that reads slowly holds up its own stream from the leader, which buffers far more.
@@ -182,7 +184,7 @@ internal sealed class RedisEndpoint(
             const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing;
             var warmingUp = new FollowerWarmUp(tracker, Tunnels, time).RunAsync(Stopping);
             Task[] serving = readers is null ? [] : [AcceptAsync(readers, isReader: true), ResumeNodesAsync()];
-            await Task.WhenAll([AcceptAsync(listener, isReader: false), warmingUp, .. serving]).ConfigureAwait(Quietly);
+            await watcher.WatchAsync([AcceptAsync(listener, isReader: false), warmingUp, .. serving]);
             await Task.WhenAll(_sessions.Values).WaitAsync(DrainTimeout, time).ConfigureAwait(Quietly);
             foreach (var session in _sessions.Keys)
             {

@@ -39,7 +39,7 @@ public sealed class SlotMoveRestoreTests : SlotMoveTestBase
         var (owner, other) = isTargetLate ? (target, source) : (source, target);
         await owner.WaitForAsync("GET a", value);
         await other.WaitForAsync("GET a", $"-MOVED 15495 {owner.RedisAddress}");
-        await other.WaitForAsync("DBSIZE", ":0");
+        await other.WaitUntilEmptyAsync();
     }
 
     [Fact]

@@ -92,6 +92,25 @@ public sealed class SlotMoveTests : SlotMoveTestBase
         Assert.Contains("{b}first", await here.ReadReplyAsync());
     }
 
+    [Theory]
+    [InlineData(false, ":3")]
+    [InlineData(true, ":1")]
+    public async Task Only_its_owner_counts_a_moving_key(bool isHandedOver, string sourceSize)
+    {
+        await RunAsync(Source, "SET {a}1 v", "SET {a}2 v", "SET b v");
+        var adding = await AddUntilAsync(response => isHandedOver ? response.IsHandedOver : response.Index > 0);
+        await Source.WaitForAsync("INFO keyspace", "keys=3");
+        await Target.WaitForAsync("INFO keyspace", "keys=2");
+
+        Assert.Equal([sourceSize], await RunAsync(Source, "DBSIZE"));
+        Assert.Equal([":0"], await RunAsync(Target, "DBSIZE"));
+
+        await ResumeAsync(adding);
+        Assert.Equal([":1"], await RunAsync(Source, "DBSIZE"));
+        Assert.Equal([":2"], await RunAsync(Target, "DBSIZE"));
+        Assert.Contains("keys=1,", await Source.Primary.ExecuteAsync("INFO keyspace"));
+    }
+
     [Fact]
     public async Task A_canceled_move_leaves_nothing_on_the_target()
     {
@@ -106,7 +125,7 @@ public sealed class SlotMoveTests : SlotMoveTestBase
         Resumed.SetResult();
 
         Assert.Contains("An operator has canceled it.", (await adding).Error);
-        await Target.WaitForAsync("DBSIZE", ":0");
+        await Target.WaitUntilEmptyAsync();
         Assert.Equal([":2"], await RunAsync(Source, "RPUSH a 2"));
         (await Source.RunToolAsync("shard rebalance", TestRun.Token)).AssertSuccess();
         Assert.Equal([":3"], await RunAsync(Target, "RPUSH a 3"));

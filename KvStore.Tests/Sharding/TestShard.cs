@@ -71,6 +71,14 @@ public sealed class TestShard(string name, int size = 1, Action<IServiceCollecti
         reply => reply,
         $"'{text}' in the reply of {name} to {command}");
 
+    /// <summary>Waits until the shard stores no keys, not even those of other shards.</summary>
+    public Task WaitUntilEmptyAsync() => Eventually.WaitForAsync(
+        () => Primary.ExecuteAsync("INFO keyspace"),
+        reply => reply.Contains("# Keyspace", StringComparison.Ordinal)
+            && !reply.Contains("keys=", StringComparison.Ordinal),
+        reply => reply,
+        $"{name} to store no keys");
+
     /// <summary>Waits until the shard's reason for serving no keys has a text.</summary>
     public Task WaitForProblemAsync(string text) => Eventually.WaitForAsync(
         TryGetInfoAsync,

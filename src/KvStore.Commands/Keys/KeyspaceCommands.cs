@@ -18,7 +18,7 @@ internal static class KeyspaceCommands
     ];
 
     /// <summary><c>DBSIZE</c></summary>
-    private static Reply DbSize(Transaction txn, Arguments request) => txn.Keyspace.Count().Keys;
+    private static Reply DbSize(Transaction txn, Arguments request) => txn.Keyspace.CountOwnKeys();
 
     /// <summary><c>RANDOMKEY</c></summary>
     private static Reply RandomKey(Transaction txn, Arguments request) =>

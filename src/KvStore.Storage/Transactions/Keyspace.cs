@@ -60,6 +60,8 @@ public sealed class Keyspace
     /// <summary>All namespaces that have keys, expired or not, including the abandoned ones.</summary>
     internal IEnumerable<int> Namespaces => _counts.Namespaces;
 
+    private bool MayHaveOwnKeys => _txn.Catalog.Slots is not { HasForeignKeys: true } map || map.HasSlots(map.Self);
+
     /// <summary>
     /// Returns the range of the <see cref="Rows"/> in the selected namespace whose keys have a prefix.
     /// </summary>
@@ -69,8 +71,7 @@ public sealed class Keyspace
     /// <param name="range">All or a part of <see cref="GetRange"/>.</param>
     public IEnumerable<(ReadOnlyMemory<byte> Key, KeySummary Summary)> Scan(KeyRange range, bool isReverse = false)
     {
-        var hasOwnKeys = _txn.Catalog.Slots is not { HasForeignKeys: true } map || map.HasSlots(map.Self);
-        foreach (var row in Rows.Scan(range, isReverse, limit: hasOwnKeys ? long.MaxValue : 0))
+        foreach (var row in Rows.Scan(range, isReverse, limit: MayHaveOwnKeys ? long.MaxValue : 0))
         {
             if (Resolve(row) is { } summary)
             {
@@ -121,8 +122,16 @@ public sealed class Keyspace
     }
 
     /// <summary>
-    /// Counts the live keys. This takes constant time, plus O(log n) to discount the keys that await active expiration.
-    /// Only while some hash has field TTLs does it look at each of those keys.
+    /// Counts the keys that <see cref="Scan"/> would list. Keys are not counted by slot, so this reads all of them
+    /// while the shard also stores another shard's keys. Otherwise it is as fast as <see cref="Count"/>.
+    /// </summary>
+    public long CountOwnKeys() => _txn.Catalog.Slots is not { HasForeignKeys: true } ? Count().Keys
+        : MayHaveOwnKeys ? Search(GetRange(), static _ => true).LongCount()
+        : 0;
+
+    /// <summary>
+    /// Counts the live keys, also those of another shard. This takes constant time, plus O(log n) to discount the keys
+    /// that await active expiration. Only while some hash has field TTLs does it look at each of those keys.
     /// </summary>
     /// <returns>
     /// The counts. <see cref="KeyCounts.ExpirySumMs"/> is an estimate while expired keys await deletion.

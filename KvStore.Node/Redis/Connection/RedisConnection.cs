@@ -375,6 +375,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     public Subscriber GetOrCreateSubscriber() => Subscriber ??= new Subscriber(Account, ScheduleWake)
     {
         Changed = Relay is null ? null : Relay.OnSubscriptionChanged,
+        Disconnect = Kill,
     };
 
     public int CountSubscriptions(ChannelKind kind) => Subscriber?.GetNames(kind).Count ?? 0;

@@ -181,7 +181,7 @@ internal sealed class PubSubBroker(PubSubRelay relay, TimeProvider time)
 
         var budget = CreateMessageBudget();
         var count = CountAlive(Find(ChannelKind.Plain, channel.Span, out _)) + _subscribers[(int)ChannelKind.Pattern]
-            .Sum(pattern => Glob.IsMatch(pattern.Key.Span, channel.Span, budget) ? CountAlive(pattern.Value) : 0);
+            .Sum(pattern => Match(pattern.Key.Span, channel.Span, budget) == true ? CountAlive(pattern.Value) : 0);
         txn.Budget.Steps += budget.SpentSteps;
         txn.Budget.DeliverySteps += budget.SpentSteps;
         return txn.Budget.DeliverySteps <= MaxDeliverySteps
@@ -207,10 +207,16 @@ internal sealed class PubSubBroker(PubSubRelay relay, TimeProvider time)
         var budget = CreateMessageBudget();
         foreach (var (pattern, patternSubscribers) in _subscribers[(int)ChannelKind.Pattern])
         {
-            if (Glob.IsMatch(pattern.Span, channel.Span, budget))
+            var isMatch = Match(pattern.Span, channel.Span, budget);
+            if (isMatch == true)
             {
                 receiverCount += Deliver(
                     ChannelKind.Pattern, pattern, patternSubscribers, pattern.Memory, channel, publication.Body);
+            }
+            else if (isMatch is null)
+            {
+                // As in Redis, a closed connection is how a subscriber learns that it may have missed a message.
+                Array.ForEach(patternSubscribers, static subscriber => subscriber.Disconnect?.Invoke());
             }
         }
 
@@ -300,6 +306,20 @@ internal sealed class PubSubBroker(PubSubRelay relay, TimeProvider time)
     // Only a channel of several kilobytes can exhaust this. The margin is also for concurrent subscriptions, which can
     // exceed the limit together.
     private static MatchBudget CreateMessageBudget() => new(4 * MaxPatternOperations);
+
+    // Returns null if it takes too long to find out. Each pattern still has its own share after others have exhausted
+    // the message's budget, which is enough for any channel unless the pattern has to search it.
+    private static bool? Match(ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> channel, MatchBudget budget)
+    {
+        var isMatch = Glob.IsMatch(pattern, channel, budget);
+        if (budget.IsExhausted)
+        {
+            budget = new MatchBudget(GetMaxOperations(pattern));
+            isMatch = Glob.IsMatch(pattern, channel, budget);
+        }
+
+        return budget.IsExhausted ? null : isMatch;
+    }
 
     // The message is serialized once and shared by all subscribers.
     private int Deliver(

@@ -43,6 +43,9 @@ internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
     /// <summary>Called with each subscription that is added (true) or removed (false).</summary>
     public Action<ChannelKind, ByteString, bool>? Changed { get; set; }
 
+    /// <summary>Closes the client's connection. Thread-safe.</summary>
+    public Action? Disconnect { get; init; }
+
     /// <summary>Whether the client has at least one subscription.</summary>
     public bool IsActive => Array.Exists(_names, static names => names.Count > 0);
 

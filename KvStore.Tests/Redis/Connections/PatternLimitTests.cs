@@ -58,6 +58,26 @@ public sealed class PatternLimitTests(TwoNodeCluster cluster) : IClassFixture<Tw
     }
 
     [Fact]
+    public async Task A_subscriber_is_disconnected_if_its_pattern_takes_too_long_and_the_others_get_the_message()
+    {
+        using var costly = await cluster.Nodes.Leader.ConnectRedisAsync();
+        using var cheap = await cluster.Nodes.Leader.ConnectRedisAsync();
+        using var publisher = await cluster.Nodes.Leader.ConnectRedisAsync();
+        await costly.ExecuteAsync($"PSUBSCRIBE *{new string('a', 5_000)}b*");
+
+        // Patterns are tried in no particular order, so some of these follow the costly one.
+        const int Count = 50;
+        var patterns = Enumerable.Range(1, Count).Select(length => $"{new string('a', length)}*");
+        await cheap.SendPipelineAsync($"PSUBSCRIBE {string.Join(' ', patterns)}");
+        await cheap.ReadRepliesAsync(Count);
+
+        Assert.Equal($":{Count}", await publisher.ExecuteAsync($"PUBLISH {new string('a', 30_000)}b hello"));
+
+        Assert.All(await cheap.ReadRepliesAsync(Count), message => Assert.EndsWith(" hello", message));
+        Assert.Null(await costly.ReadReplyAsync());
+    }
+
+    [Fact]
     public void A_request_is_denied_if_checking_its_keys_takes_too_long()
     {
         var user = new User("ana", Google.Protobuf.ByteString.Empty);

@@ -1,8 +1,8 @@
 namespace KvStore.Node.Runtime;
 
 /// <summary>
-/// Whether a deployment tool waits to stop this node. Without it, the last nodes of a cluster that is being shut down
-/// would each wait for the other. It expires, because the tool can be interrupted. Thread-safe.
+/// Whether a deployment tool waits to stop this node. The other nodes then count it as gone, unless all are being
+/// stopped. It expires, because the tool can be interrupted. Thread-safe.
 /// </summary>
 internal sealed class StopAnnouncement(TimeProvider time)
 {
@@ -13,4 +13,6 @@ internal sealed class StopAnnouncement(TimeProvider time)
     public bool IsActive => Volatile.Read(ref _announcedAt) is not 0 and var at && time.GetElapsedTime(at) < Lifetime;
 
     public void Renew() => Volatile.Write(ref _announcedAt, time.GetTimestamp());
+
+    public void Withdraw() => Volatile.Write(ref _announcedAt, 0);
 }

@@ -1,3 +1,5 @@
+using KvStore.Client;
+
 namespace KvStore.Tests.Cli;
 
 /// <summary><c>kvstore member wait-to-stop</c> against real nodes.</summary>
@@ -30,6 +32,26 @@ public sealed class MemberWaitToStopCommandTests
         var results = await Task.WhenAll(RunAsync(cluster, "leader"), RunAsync(cluster, "follower1"));
 
         Assert.All(results, result => result.AssertSuccess());
+    }
+
+    [Fact]
+    public async Task Of_two_nodes_that_wait_for_each_other_one_stops_and_the_other_waits_for_its_return()
+    {
+        await using var cluster = await TestCluster.StartAsync(new() { Size = 3 });
+        foreach (var node in cluster.Followers)
+        {
+            await cluster.WaitForFollowerAsync(node.Id, peer => peer.GetString("state") == "healthy", "to be healthy");
+            await new NodeClient(node.Client) { StatusTimeout = Eventually.Deadline }
+                .AnnounceStopAsync(node.Address, TestRun.Token);
+        }
+
+        var second = RunAsync(cluster, "follower2");
+        (await RunAsync(cluster, "follower1")).AssertSuccess();
+        await cluster.StopNodeAsync("follower1");
+        Assert.False(second.IsCompleted);
+        await cluster.StartNodeAsync("follower1");
+
+        Assert.Contains("cannot spare follower2 while follower1 is", (await second).AssertSuccess().Error);
     }
 
     [Theory]

@@ -221,6 +221,10 @@ public sealed class NodeClient(HttpMessageInvoker http)
     public Task<AdminInfo> AnnounceStopAsync(Uri node, CancellationToken cancellationToken) =>
         SendAsync<AdminInfo>(Post(node, "/admin/waiting-to-stop"), StatusTimeout, cancellationToken);
 
+    /// <summary>Takes back <see cref="AnnounceStopAsync"/>.</summary>
+    public Task<AdminInfo> WithdrawStopAsync(Uri node, CancellationToken cancellationToken) =>
+        SendAsync<AdminInfo>(Delete(node, "/admin", "waiting-to-stop"), StatusTimeout, cancellationToken);
+
     /// <summary>Gets the members as one node knows them.</summary>
     public Task<MembersInfo> GetMembersAsync(Uri node, CancellationToken cancellationToken) =>
         SendAsync<MembersInfo>(Get(node, "/admin/members"), StatusTimeout, cancellationToken);

@@ -41,6 +41,9 @@ internal static class AdminEndpoints
         admin.MapPost("/waiting-to-stop", AnnounceStop)
             .WithSummary("Report for 30 s that this node waits to be stopped")
             .Produces<AdminInfo>();
+        admin.MapDelete("/waiting-to-stop", WithdrawStop)
+            .WithSummary("Stop reporting that this node waits to be stopped")
+            .Produces<AdminInfo>();
         admin.MapGet("/snapshot", SendSnapshotAsync)
             .WithSummary("Download a snapshot of the store")
             .Produces(StatusCodes.Status200OK, contentType: SnapshotMediaType);
@@ -112,6 +115,12 @@ internal static class AdminEndpoints
     {
         announcement.Renew();
         return JsonResponse.Create(new AdminInfo("waiting to stop", options.NodeId));
+    }
+
+    private static IResult WithdrawStop(StopAnnouncement announcement, NodeOptions options)
+    {
+        announcement.Withdraw();
+        return JsonResponse.Create(new AdminInfo("not waiting to stop", options.NodeId));
     }
 
     private static async Task SendSnapshotAsync(HttpContext context, ReplicationLoop loop, BackgroundPacer pacer)

@@ -95,7 +95,8 @@ public sealed class OpenApiTests(TestCluster cluster, OpenApiTests.Fixture fixtu
                 "/admin/scrub", // GET
                 "/admin/scrub", // POST
                 "/admin/snapshot",
-                "/admin/waiting-to-stop",
+                "/admin/waiting-to-stop", // DELETE
+                "/admin/waiting-to-stop", // POST
                 "/config/lag",
             ],
             securedPaths.Order(StringComparer.Ordinal));

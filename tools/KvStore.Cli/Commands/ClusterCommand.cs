@@ -144,6 +144,23 @@ internal abstract class ClusterCommand : LeafCommand
         }
     }
 
+    /// <summary>Says which shard a command about a node concerns, because shards can have the same node IDs.</summary>
+    protected async Task NameShardAsync(ClusterClient client, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var node = (await client.PollSeedsAsync(cancellationToken))[0].Address;
+            if (await new ShardClient(client.Nodes).GetShardsAsync(node, key: null, cancellationToken) is { } shards)
+            {
+                Context.WriteWarnings($"This concerns only {shards.Self}. For another shard, name it with --node.");
+            }
+        }
+        catch (NodeException)
+        {
+            // The command itself waits for the cluster, or reports the error.
+        }
+    }
+
     private static Uri[] GetLocalAddresses() =>
         [.. Enumerable.Range(FirstLocalPort, LocalNodeCount).Select(port => new Uri($"http://localhost:{port}"))];
 

@@ -42,6 +42,7 @@ internal sealed class MemberWaitToStopCommand : ClusterCommand
     protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
         var client = CreateClient();
+        await NameShardAsync(client, cancellationToken);
         var waiting = Stopwatch.StartNew();
         var outage = new Stopwatch();
         string? reported = null;
@@ -66,6 +67,26 @@ internal sealed class MemberWaitToStopCommand : ClusterCommand
         return ExitCode.Success;
     }
 
+    // Returns a status on which the node may decide: unless it has to wait anyway, one from after its announcement.
+    private static async Task<ClusterStatus> AnnounceAsync(
+        ClusterClient client, string? id, CancellationToken cancellationToken)
+    {
+        var status = await client.GetStatusAsync(cancellationToken);
+        if (status.Find(id) is not { Status: not null } own)
+        {
+            return status;
+        }
+
+        if (status.LeaderId is not null && StopCheck.MustGiveWay(status, own.Id))
+        {
+            await client.Nodes.WithdrawStopAsync(own.Address, cancellationToken);
+            return status;
+        }
+
+        await client.Nodes.AnnounceStopAsync(own.Address, cancellationToken);
+        return await client.GetStatusAsync(cancellationToken);
+    }
+
     private async Task<string?> FindReasonToWaitAsync(
         ClusterClient client, Stopwatch outage, CancellationToken cancellationToken)
     {
@@ -73,11 +94,7 @@ internal sealed class MemberWaitToStopCommand : ClusterCommand
         ClusterStatus status;
         try
         {
-            status = await client.GetStatusAsync(cancellationToken);
-            if (status.Find(id) is { Status: not null } own)
-            {
-                await client.Nodes.AnnounceStopAsync(own.Address, cancellationToken);
-            }
+            status = await AnnounceAsync(client, id, cancellationToken);
         }
         catch (NodeException e) when (e.StatusCode is null || e.IsTransient)
         {

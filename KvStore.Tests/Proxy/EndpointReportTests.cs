@@ -112,7 +112,11 @@ public sealed class EndpointReportTests : IAsyncLifetime
     {
         var nodeId = await _test.FindNodeAsync(_first);
 
-        Assert.Contains($"clients_of_node:{nodeId}", await _first.ExecuteAsync("INFO clients"));
+        foreach (var section in new[] { "clients", "stats", "memory", "cpu", "commandstats", "latencystats" })
+        {
+            Assert.Contains($"{section}_of_node:{nodeId}", await _first.ExecuteAsync($"INFO {section}"));
+        }
+
         var replies = await _first.ExecutePipelineAsync(["MULTI", "CLIENT LIST", "EXEC"]);
         Assert.Contains("would reach only one node", replies[^1]);
     }

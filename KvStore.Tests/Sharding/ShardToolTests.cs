@@ -33,7 +33,7 @@ public sealed class ShardToolTests : IAsyncLifetime
         var changed = await RunAsync("shard exec ACL SETUSER shop on >password ~* +@all -@admin");
         Assert.Matches(@"^shard1: OK\s+shard2: OK\s+All shards have the same", changed.AssertSuccess().Output);
         await _second.Primary.ExecuteAsync("ACL SETUSER shop off");
-        await _second.Primary.ExecuteAsync("CONFIG SET notify-keyspace-events Kg");
+        await _second.Primary.ExecuteAsync("CONFIG SET notify-keyspace-events Kg slowlog-max-len 7 timeout 3600");
         await _first.Primary.ExecuteAsync("FUNCTION LOAD \"#!lua name=lib\nredis.register_function('f', type)\"");
 
         var different = await RunAsync("shard diff");
@@ -41,7 +41,21 @@ public sealed class ShardToolTests : IAsyncLifetime
         Assert.Equal(3, different.ExitCode);
         Assert.Matches(@"The library lib differs: version \w+ on shard1; missing on shard2\.", different.Output);
         Assert.Contains("notify-keyspace-events differs: '' on shard1; 'gK' on shard2.", different.Output);
+        Assert.Contains("slowlog-max-len differs: '128' on shard1; '7' on shard2.", different.Output);
+        Assert.Contains("timeout differs: '0' on shard1; '3600' on shard2.", different.Output);
         Assert.Contains("The user shop differs", different.Output);
+    }
+
+    [Fact]
+    public async Task A_snapshot_of_a_data_directory_says_that_it_has_one_shard()
+    {
+        await _second.Nodes.StopAllAsync();
+        var file = Path.Combine(_folder.Path, "shard.snap");
+
+        var result =
+            await KvStoreCli.RunAsync("snapshot", "save", file, "--data", _second.Nodes.GetDataDirectory("leader"));
+
+        Assert.Contains("only shard2", result.AssertSuccess().Error);
     }
 
     [Fact]

@@ -123,6 +123,8 @@ public sealed class ShardedClusterTests(ThreeShards shards) : IClassFixture<Thre
     [Theory]
     [InlineData("eviction show")]
     [InlineData("member list")]
+    [InlineData("member promote leader")]
+    [InlineData("member wait-to-stop")]
     [InlineData("transfer-leader leader")]
     public async Task A_command_for_one_shard_says_so(string command) =>
         Assert.Contains("only shard1", (await First.RunToolAsync(command, TestRun.Token)).Error);

@@ -21,6 +21,10 @@ internal sealed class InfoReport(
     private const int Steps = 200; // Besides those for the clients.
     private const int ClientsPerStep = 4;
 
+    // On the reader endpoint, these differ from one connection to the next. Clients and Stats always name their node.
+    private static readonly string[] SectionsOfNode =
+        ["Memory", "Cache", "Disk", "Persistence", "CPU", "Commandstats", "Errorstats", "Latencystats"];
+
     private readonly long _startedAt = time.GetTimestamp();
     private readonly long _startupBytes = Environment.WorkingSet;
 
@@ -54,6 +58,11 @@ internal sealed class InfoReport(
             }
 
             text.Append(text.Length > 0 ? "\r\n# " : "# ").Append(name).Append("\r\n");
+            if (connection.IsReader && SectionsOfNode.Contains(name))
+            {
+                text.Append(name.ToLowerInvariant()).Append($"_of_node:{connection.Server.Options.NodeId}\r\n");
+            }
+
             foreach (var line in getLines(connection.Server).Where(line => line.Length > 0))
             {
                 text.Append(line).Append("\r\n");

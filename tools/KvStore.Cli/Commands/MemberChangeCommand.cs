@@ -40,6 +40,7 @@ internal abstract class MemberChangeCommand : ClusterCommand
     protected override async Task<ExitCode> ExecuteAsync(CancellationToken cancellationToken)
     {
         var client = CreateClient();
+        await NameShardAsync(client, cancellationToken);
         client.OnWaiting = reason => Context.Error.WriteLine($"Waiting: {reason}");
         var maxSeconds = Parsed.GetValue(_maxTime);
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);

@@ -127,7 +127,8 @@ internal sealed class ShardCommand : ClusterCommand
             items[$"library {library.Items![1].ToText()}"] = Digest(library.Items[^1].Text);
         }
 
-        var settings = client.ExecuteOrThrow("CONFIG", "GET", "maxmemory*", "notify-keyspace-events").Items!;
+        var settings = client.ExecuteOrThrow(
+            "CONFIG", "GET", "maxmemory*", "notify-keyspace-events", "slowlog-*", "tcp-keepalive", "timeout").Items!;
         foreach (var setting in settings.Chunk(2))
         {
             items[$"setting {setting[0].ToText()}"] = $"'{setting[1].ToText()}'";

@@ -48,7 +48,8 @@ internal sealed class ShardConvertCommand : ClusterCommand
         using var monitor = await target.ConnectAsync();
         var seconds = Parsed.GetValue(_seconds) ?? DefaultSeconds;
         Context.Error.WriteLine(
-            $"Watching the commands of {leader.Id} for {seconds} s. Reads on followers are not checked.");
+            $"Watching the commands of {leader.Id} for {seconds} s. Reads on followers are not checked, and SENTINEL, "
+            + $"SWAPDB, SCAN, KEYS and flushes are found only if {leader.Id} has served them since it started.");
         var problems = new ShardingCheck(redis).Run(monitor, TimeSpan.FromSeconds(seconds), cancellationToken);
         var isAllowed = problems is [] || Parsed.GetValue(_force);
         if (isAllowed)

@@ -68,8 +68,7 @@ internal sealed class SnapshotSaveCommand : ClusterCommand
     }
 
     /// <returns>The directory, as the name of the snapshot's source.</returns>
-    private static async Task<string> ReadDataDirectoryAsync(
-        string directory, Stream file, CancellationToken cancellationToken)
+    private async Task<string> ReadDataDirectoryAsync(string directory, Stream file, CancellationToken cancellationToken)
     {
         // NodeStore.Open would create an empty store here, and the result would be a valid snapshot without any data.
         if (!Directory.Exists(Path.Combine(directory, "db")))
@@ -80,6 +79,11 @@ internal sealed class SnapshotSaveCommand : ClusterCommand
         using var store = NodeStore.Open(directory, nodeId: null);
         using var backup = store.OpenBackup(store.Bounds.TimeMs, BackupFile.PartBytes);
         await BackupFile.WriteAsync(backup, file, getRest: static _ => TimeSpan.Zero, cancellationToken);
+        if (store.State.LogTail.Catalog.Slots is { } slots)
+        {
+            Context.WriteWarnings($"This concerns only {slots.Self}. Repeat it with --data for each other shard.");
+        }
+
         return directory;
     }
 

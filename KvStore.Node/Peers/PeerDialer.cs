@@ -7,6 +7,7 @@ using KvStore.Client;
 using KvStore.Node.Configuration;
 using KvStore.Node.Integrity;
 using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
 using KvStore.Transport;
@@ -208,9 +209,7 @@ internal sealed class PeerDialer(
 
             if (response.Headers.Contains(Handshake.SuccessorHeader))
             {
-                connections.Isolate(TimeSpan.FromDays(1)); // It must not help to elect a leader while it stops.
-                RetirementMarker.Write(options.DataDirectory, detail);
-                supervisor.RequestReopen(); // That fails now, and the process exits with the reason.
+                Retire(detail);
             }
 
             var error = $"{peer.ResolvedAddress} refused the connection: {detail}";
@@ -221,6 +220,21 @@ internal sealed class PeerDialer(
         var handshake = Handshake.Read(name => response.Headers.TryGetValues(name, out var all) ? all.First() : null);
         var reason = handshaker.ValidateFormat(handshake, peer.Id) ?? handshaker.ValidateCluster(handshake, peer.Id);
         return reason is null ? handshake : throw new HandshakeRefusedException(reason);
+    }
+
+    private void Retire(string reason)
+    {
+        connections.Isolate(TimeSpan.FromDays(1)); // It must not help to elect a leader while it stops.
+        try
+        {
+            RetirementMarker.Write(options.DataDirectory, reason);
+            supervisor.RequestReopen(); // That fails now, and the process exits with the reason.
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            ProcessExit.FailFast(
+                options.NodeId, $"its cluster has a successor, which it cannot record. {reason} {e.Message}");
+        }
     }
 
     private static bool IsExpectedFailure(Exception e) =>

@@ -67,6 +67,21 @@ public sealed class RecoverCommandTests(ITestOutputHelper output) : IAsyncLifeti
     }
 
     [Fact]
+    public async Task An_old_voter_exits_even_if_it_cannot_record_why()
+    {
+        await KillAsync(Voters);
+        await WaitForLossAsync();
+        (await RunAsync("recover --stopped leader,follower1,follower2")).AssertSuccess();
+        var voter = Voters[0];
+        Directory.CreateDirectory(Path.Combine(voter.DataDirectory, "retired")); // No file can take its place.
+
+        _cluster.Start(voter);
+
+        Assert.NotEqual(0, await voter.WaitForExitAsync());
+        await _cluster.Log.WaitForAsync("its cluster has a successor, which it cannot record");
+    }
+
+    [Fact]
     public async Task Survivors_and_empty_nodes_form_the_new_cluster()
     {
         var (survivor, wiped) = (_cluster["follower1"], _cluster["follower2"]);

@@ -6,8 +6,8 @@ public sealed class RecoveryClient(ClusterClient cluster)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
-    // A node reopens its store, and may have to replay a part of its log.
-    private static readonly TimeSpan MoveTimeout = TimeSpan.FromMinutes(5);
+    // A node reopens its store, and may have to replay a part of its log and to read the backups.
+    private static readonly TimeSpan MoveTimeout = TimeSpan.FromMinutes(15);
 
     private readonly Dictionary<string, Uri> _addresses = [];
 
@@ -102,7 +102,8 @@ public sealed class RecoveryClient(ClusterClient cluster)
         }
 
         throw new NodeException(
-            $"The node at {address} has not moved to the new cluster. See its log, and repeat the command.");
+            $"The node at {address} has not moved to the new cluster. It may still be reading the backups. See its "
+            + "log, and repeat the command once the node answers again.");
     }
 
     private async Task ThrowIfFailedAsync(Uri address, CancellationToken cancellationToken)

@@ -20,7 +20,7 @@ internal sealed class LeaderLease(RaftState state, LeaderState leader, List<Gran
     /// </summary>
     internal static readonly TimeSpan MinDuration = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>The longest lease. It must never grow, because a node that restarts assumes no longer one.</summary>
+    /// <summary>The longest lease. It must never grow, because a node that restarts waits only this long.</summary>
     internal static readonly TimeSpan MaxDuration = TimeSpan.FromSeconds(1.25);
 
     private const double GrantFactor = 1.12; // At least (1 + MaxClockDrift) / (1 - MaxClockDrift).

@@ -58,7 +58,6 @@ spec:
               valueFrom: {configMapKeyRef: {name: {{ $fullname }}, key: replicas, optional: true}}
             - name: INSTALLED_PODS_WAIT_TO_STOP
               valueFrom: {configMapKeyRef: {name: {{ $fullname }}, key: pods-wait-to-stop, optional: true}}
-            {{- /* Unlike an option, this is no error for the kvstore of an earlier image. */}}
             - {name: READ_REPLICAS, value: {{ include "kvstore.readReplicas" $ | default "none" | quote }}}
             - {name: SHARD_COUNT, value: {{ $.Values.shards | default 1 | int | quote }}}
             - name: INSTALLED_SHARDS

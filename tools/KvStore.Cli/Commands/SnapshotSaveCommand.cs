@@ -68,7 +68,8 @@ internal sealed class SnapshotSaveCommand : ClusterCommand
     }
 
     /// <returns>The directory, as the name of the snapshot's source.</returns>
-    private async Task<string> ReadDataDirectoryAsync(string directory, Stream file, CancellationToken cancellationToken)
+    private async Task<string> ReadDataDirectoryAsync(
+        string directory, Stream file, CancellationToken cancellationToken)
     {
         // NodeStore.Open would create an empty store here, and the result would be a valid snapshot without any data.
         if (!Directory.Exists(Path.Combine(directory, "db")))

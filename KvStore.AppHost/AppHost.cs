@@ -76,5 +76,6 @@ foreach (var shard in kvstore.Resource.Shards)
 builder.CreateResourceBuilder(kvstore.Resource.Page)
     .WithEnvironment(context => context.EnvironmentVariables["ALLOWED_HOSTS"] = allowedHosts.Resource);
 
+builder.RejectUnusedArguments(args, "Followers", "ReadReplicas", "Shards", "DebugNodes");
 builder.AddComposePublisher(kvstore);
 builder.Build().Run();

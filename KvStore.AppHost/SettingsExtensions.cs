@@ -1,7 +1,8 @@
+using System.Text.RegularExpressions;
 using Microsoft.Extensions.Configuration;
 
 /// <summary>Adds the AppHost's overridable settings and the ports that the README documents.</summary>
-internal static class SettingsExtensions
+internal static partial class SettingsExtensions
 {
     private const int PortsPerShard = 100;
 
@@ -10,13 +11,41 @@ internal static class SettingsExtensions
         this IDistributedApplicationBuilder builder, string name, object defaultValue, bool isSecret = false)
     {
         // Aspire does not consult the configuration for a parameter that is given a value, so the lookup is done here.
+        // The parameter replaces the variable that the nodes would inherit, so a run must not drop REDIS_PASSWORD.
+        var variable = name.Replace('-', '_');
         var value = builder.Configuration[$"Parameters:{name}"]
-            ?? builder.Configuration[$"Parameters:{name.Replace('-', '_')}"]
+            ?? builder.Configuration[$"Parameters:{variable}"]
+            ?? (builder.ExecutionContext.IsRunMode ? builder.Configuration[variable] : null)
             ?? $"{defaultValue}";
         var parameter = builder.AddParameter(name, value, publishValueAsDefault: !isSecret, isSecret);
 
         // A run would wait for an empty value to be entered. A manifest, however, cannot have optional parameters.
         return value.Length == 0 && builder.ExecutionContext.IsRunMode ? parameter.AsOptional() : parameter;
+    }
+
+    /// <summary>Refuses an argument that nothing reads. The host would accept any name.</summary>
+    /// <param name="options">The AppHost's own options, such as <c>Followers</c>.</param>
+    public static void RejectUnusedArguments(
+        this IDistributedApplicationBuilder builder, string[] args, params string[] options)
+    {
+        var parameters = builder.Resources.OfType<ParameterResource>().Select(parameter => parameter.Name).ToList();
+        string[] documented = [.. options, .. parameters.Select(name => $"Parameters:{name}")];
+        var variables = parameters.ConvertAll(name => name.Replace('-', '_'));
+        var known = documented.Concat(variables).Concat(variables.Select(name => $"Parameters:{name}"))
+            .ToHashSet(StringComparer.OrdinalIgnoreCase);
+        var unused = args.Where(argument => argument.StartsWith("--", StringComparison.Ordinal))
+            .Select(argument => argument[2..].Split('=')[0])
+            .FirstOrDefault(name => !known.Contains(name) && IsOurs(name));
+        if (unused is not null)
+        {
+            throw new DistributedApplicationException(
+                $"--{unused} is not an option of the AppHost, which has --{string.Join(", --", documented)}. "
+                + "Set any other setting of the nodes as an environment variable.");
+        }
+
+        // To publish, Aspire adds options of its own.
+        bool IsOurs(string name) => name.StartsWith("Param", StringComparison.OrdinalIgnoreCase)
+            || (builder.ExecutionContext.IsRunMode && !HostOption().IsMatch(name));
     }
 
     /// <summary>
@@ -51,6 +80,11 @@ internal static class SettingsExtensions
         Expose(cluster.Resource.Page.HttpEndpoint, pagePort);
         return cluster;
     }
+
+    [GeneratedRegex(
+        ":|^(ASPIRE|ASPNETCORE|DOTNET|OTEL)_|^(environment|applicationName|contentRoot|operation|log-level|dcp-.+)$",
+        RegexOptions.IgnoreCase)]
+    private static partial Regex HostOption();
 
     private static void Expose(EndpointReference endpoint, int port)
     {

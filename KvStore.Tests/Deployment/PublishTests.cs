@@ -58,6 +58,7 @@ public sealed class PublishTests
 
     [Theory]
     [InlineData("--Followers=9", "less than or equal to '8'")]
+    [InlineData("--Parameters:redis-pasword=s3cret", "--Parameters:redis-password,")]
     [InlineData("--Followers=five", "'five' at 'Followers'")]
     [InlineData("--ReadReplicas=4", "can have 8 together")]
     [InlineData("--Followers=1", "already exists")]

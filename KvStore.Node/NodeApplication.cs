@@ -31,9 +31,7 @@ internal static class NodeApplication
     /// <exception cref="IOException">The process's limit of open files is too low for a node.</exception>
     public static WebApplication Build(string[] args, Action<IServiceCollection>? configureServices = null)
     {
-        // Options are bound once, so configuration files are not watched. A watcher would also be notified of every
-        // database write below the working directory.
-        var builder = WebApplication.CreateSlimBuilder(["--hostBuilder:reloadConfigOnChange=false", .. args]);
+        var builder = WebApplication.CreateSlimBuilder(SettingArguments.Translate(args, Servers.Node));
         var options = NodeOptions.Read(builder.Configuration);
         if (ClientLimits.MaxOpenFiles <= ClientLimits.ReservedFiles)
         {
@@ -62,6 +60,7 @@ internal static class NodeApplication
             app.Logger.NoClusterSecret();
         }
 
+        app.ReportIgnoredSettings();
         app.ReportListeners(options.Certificates);
         app.UseHttpMemory();
         app.UseAdmission(options.PeerToken);

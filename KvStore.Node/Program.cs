@@ -3,6 +3,7 @@ using KvStore.Node.Runtime;
 using KvStore.Proxy;
 using KvStore.ServiceDefaults;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Node;
 
@@ -20,6 +21,7 @@ public static class Program
 
         Settings are environment variables, which can also be passed as arguments (--NODE_ID=leader). Without any, a
         single node serves redis://localhost:6379 and http://localhost:8000, and keeps its data in data/kvstore.
+        The arguments of redis-server work too, such as --requirepass and --maxmemory.
         A node of a cluster requires NODE_ID and either NODES or JOIN:
           NODE_ID   The name of this node.
           NODES     The 1 to 9 nodes of a new cluster: leader=http://localhost:8000,follower1=http://localhost:8001,...
@@ -52,7 +54,9 @@ public static class Program
                     $"'{command}' is a command of the kvstore tool. Run 'kvstore {command} --help' for its usage.");
                 return 1;
             case [var first, ..] when IsCommandName(first):
-                await Console.Error.WriteLineAsync($"'{first}' is not a command.{Environment.NewLine}{Usage}");
+                await Console.Error.WriteLineAsync(
+                    $"'{first}' is not a command. The image runs no shell or script: give it only the server's "
+                    + $"arguments, as in `command: --requirepass PASSWORD`.{Environment.NewLine}{Usage}");
                 return 1;
             default:
                 PrivateFiles.RestrictProcess();
@@ -65,7 +69,10 @@ public static class Program
 
     // Settings have the form --NAME=value, /NAME=value or NAME=value.
     private static bool IsCommandName(string argument) =>
-        argument is [not ('-' or '/'), ..] && !argument.Contains('=');
+        !SettingArguments.IsRedisServer(argument)
+        && !argument.Contains('=')
+        && !argument.EndsWith(".conf", StringComparison.Ordinal)
+        && (argument is [not ('-' or '/'), ..] || (argument is ['/', ..] && argument.LastIndexOf('/') > 0));
 
     private static async Task RunProxyAsync(string[] args, TimeProvider? time)
     {

@@ -1,15 +1,11 @@
 using KvStore.Backup;
 using KvStore.Client;
-using KvStore.Transport;
 
 namespace KvStore.Node.Configuration;
 
 /// <summary>The settings of continuous backups. Those without an environment variable differ only in tests.</summary>
 internal sealed record BackupOptions
 {
-    private const double MaxHours = 24 * 365 * 100;
-    private const int DefaultMaxLogMb = 256;
-
     // The leader lists the parts of all snapshots every hour, so beyond this number their size grows instead.
     private const int PartsPerSnapshot = 8_192;
     private const int MaxPartBytes = 16 << 20;
@@ -24,7 +20,7 @@ internal sealed record BackupOptions
     public TimeSpan Retention { get; init; } = TimeSpan.FromDays(7);
 
     /// <summary><c>BACKUP_MAX_LOG_MB</c>, in bytes: see <see cref="RaftLimits.MaxUnarchivedLogBytes"/>.</summary>
-    public long MaxLogBytes { get; init; } = (long)DefaultMaxLogMb << 20;
+    public long MaxLogBytes { get; init; } = 256 << 20;
 
     /// <summary>How often new entries are archived, and how often the background tasks look for work.</summary>
     public TimeSpan ArchiveInterval { get; init; } = TimeSpan.FromSeconds(1);
@@ -49,11 +45,6 @@ internal sealed record BackupOptions
     /// <returns>Null if <c>BACKUP_URL</c> is not set, or is invalid.</returns>
     public static BackupOptions? Read(SettingsReader settings, string? shard = null)
     {
-        var interval = settings.GetNumber("BACKUP_INTERVAL_HOURS", 0.001, MaxHours, 24, "the hours between snapshots");
-        var retention = settings.GetNumber(
-            "BACKUP_RETENTION_HOURS", 0.001, MaxHours, 7 * 24, "how many hours back a restore is possible");
-        var maxLogMb = settings.GetInteger(
-            "BACKUP_MAX_LOG_MB", 1, 1 << 16, DefaultMaxLogMb, "how many MiB of log a node keeps for a slow target");
         if (settings.GetString(BackupSettingException.UrlSetting) is not { } url)
         {
             return null;
@@ -61,12 +52,13 @@ internal sealed record BackupOptions
 
         try
         {
-            return new BackupOptions
+            var target = BackupTarget.Create(shard is null ? url : $"{url.TrimEnd('/')}/{shard}", settings.GetString);
+            var defaults = new BackupOptions { Target = target };
+            return defaults with
             {
-                Target = BackupTarget.Create(shard is null ? url : $"{url.TrimEnd('/')}/{shard}", settings.GetString),
-                SnapshotInterval = TimeSpan.FromHours(interval),
-                Retention = TimeSpan.FromHours(retention),
-                MaxLogBytes = (long)maxLogMb << 20,
+                SnapshotInterval = GetHours("BACKUP_INTERVAL_HOURS") ?? defaults.SnapshotInterval,
+                Retention = GetHours("BACKUP_RETENTION_HOURS") ?? defaults.Retention,
+                MaxLogBytes = settings.GetBytes("BACKUP_MAX_LOG_MB") ?? defaults.MaxLogBytes,
             };
         }
         catch (BackupSettingException e)
@@ -74,6 +66,8 @@ internal sealed record BackupOptions
             settings.AddError(e.Name, e.Expected, isSecret: true);
             return null;
         }
+
+        TimeSpan? GetHours(string name) => settings.GetNumber(name) is { } hours ? TimeSpan.FromHours(hours) : null;
     }
 
     /// <summary>Returns the size of the parts of a snapshot, given the size of the stored data in bytes.</summary>

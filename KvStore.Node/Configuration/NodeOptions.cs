@@ -12,13 +12,10 @@ internal sealed record NodeOptions : ReplicaOptions
     public const int FirstDefaultPort = 8000;
 
     private const string StandaloneId = "kvstore";
-    private const int MaxFollowers = 8;
     private const int MinSecretLength = 16;
-    private const int MaxDurationMs = 600_000;
     private const long BytesPerMb = 1 << 20;
     private const int MinCacheMb = 16;
     private const int MaxCacheMb = 1 << 20;
-    private const int MaxDiskMb = 1_000_000_000;
     private const long MaxSharedWindowBytes = 48 << 20; // A connection drops what does not fit into 64 MiB.
 
     /// <summary><c>NODES</c>: the initial members, including this node; empty if it uses <c>JOIN</c>.</summary>
@@ -119,20 +116,16 @@ internal sealed record NodeOptions : ReplicaOptions
     /// </exception>
     public static NodeOptions Read(IConfiguration configuration)
     {
-        var settings = AddStandaloneDefaults(new SettingsReader(name => configuration[name]));
+        var settings = ServerSettings.Open(configuration, Servers.Node);
+        AddStandaloneDefaults(settings);
         var nodeId = settings.GetString("NODE_ID") ?? "";
         var nodes = GetInitialMembers(settings, nodeId);
         var joinUrls = settings.GetJoinUrls();
         var publicUrl = settings.GetHttpUrl("PUBLIC_URL");
         var peerUrl = settings.GetHttpUrl("PEER_URL");
         var configuredUrl = nodes.FirstOrDefault(node => node.Id == nodeId)?.Address ?? peerUrl;
-
-        // A node that joins does not know the size of its cluster yet.
-        var followers = nodes.Count == 0 ? MaxFollowers : nodes.Count - 1;
-        var minQuorum = nodes.Count > 1 ? 1 : 0;
-        var defaultCacheMb = GetDefaultCacheMb(ContainerMemory.ReadLimitBytes());
-        var cacheBytes = BytesPerMb
-            * GetInteger("CACHE_SIZE_MB", MinCacheMb, MaxCacheMb, defaultCacheMb, "the size of the cache in MiB");
+        var cacheBytes = settings.GetBytes("CACHE_SIZE_MB")
+            ?? BytesPerMb * GetDefaultCacheMb(ContainerMemory.ReadLimitBytes());
         var sharding = ShardOptions.Read(settings);
         var backup = BackupOptions.Read(settings, sharding?.Name);
         var options = new NodeOptions
@@ -141,49 +134,37 @@ internal sealed record NodeOptions : ReplicaOptions
             Nodes = [.. nodes.Select(node => node.Id)],
             Addresses = nodes,
             JoinUrls = joinUrls,
-            JoinsAsReadReplica = settings.GetString("READ_REPLICA") == "true",
+            JoinsAsReadReplica = settings.GetSwitch("READ_REPLICA") ?? false,
             Zone = settings.GetZone(),
             Url = configuredUrl?.GetLeftPart(UriPartial.Authority),
             PeerUrl = configuredUrl ?? publicUrl ?? DerivePeerUrl(settings, joinUrls),
             PublicUrl = publicUrl,
             PreferredLeader = GetPreferredLeader(settings, nodes),
-            WriteQuorum = settings.GetString("WRITE_QUORUM") is null
-                ? null
-                : GetInteger("WRITE_QUORUM", minQuorum, followers, 0, "how many followers must acknowledge a write"),
-            MinDelayMs = GetInteger("MIN_DELAY_MS", 0, MaxDurationMs, 0, "the shortest simulated lag"),
-            MaxDelayMs = GetInteger("MAX_DELAY_MS", 0, MaxDurationMs, 0, "the longest simulated lag"),
-            WriteTimeout = TimeSpan.FromMilliseconds(
-                GetInteger("WRITE_TIMEOUT_MS", 1, MaxDurationMs, 5000, "how long a write waits for its quorum")),
-            Timeouts = new RaftTimeouts(TimeSpan.FromMilliseconds(GetInteger(
-                "ELECTION_TIMEOUT_MS",
-                (int)RaftTimeouts.Min.TotalMilliseconds,
-                MaxDurationMs,
-                (int)RaftTimeouts.Default.Election.TotalMilliseconds,
-                "how long the leader may be silent before it is replaced"))),
-            MaxCommandTime = TimeSpan.FromMilliseconds(
-                GetInteger("COMMAND_TIMEOUT_MS", 100, MaxDurationMs, 60_000, "how long a command or script may run")),
+            WriteQuorum = GetWriteQuorum(settings, nodes.Count),
+            MinDelayMs = settings.GetInteger("MIN_DELAY_MS") ?? 0,
+            MaxDelayMs = settings.GetInteger("MAX_DELAY_MS") ?? 0,
+            WriteTimeout = GetDuration("WRITE_TIMEOUT_MS") ?? TimeSpan.FromSeconds(5),
+            Timeouts = new RaftTimeouts(GetDuration("ELECTION_TIMEOUT_MS") ?? RaftTimeouts.Default.Election),
+            MaxCommandTime = GetDuration("COMMAND_TIMEOUT_MS") ?? TimeSpan.FromMinutes(1),
             DataDirectory = Path.GetFullPath(settings.GetString("DATA_DIR") ?? Path.Combine("data", nodeId)),
             CacheBytes = cacheBytes,
             Connections = ConnectionOptions.Read(settings, heapShare: 0.25),
-            QuotaBytes = GetBytes("QUOTA_MB", min: 1, "the limit on the stored data in MiB"),
-            MinFreeDiskBytes = GetBytes("MIN_FREE_DISK_MB", min: 0, "the disk space that stays free, in MiB"),
-            ScrubInterval = TimeSpan.FromSeconds(GetInteger(
-                "SCRUB_INTERVAL_SECONDS", 0, int.MaxValue, 86_400, "the time between scrubs, or 0 for no schedule")),
-            ScrubBytesPerSecond =
-                BytesPerMb * GetInteger("SCRUB_RATE_MB", 1, 1024, 4, "how many MiB a scrub reads per second"),
+            QuotaBytes = settings.GetBytes("QUOTA_MB"),
+            MinFreeDiskBytes = settings.GetBytes("MIN_FREE_DISK_MB"),
+            ScrubInterval = TimeSpan.FromSeconds(settings.GetInteger("SCRUB_INTERVAL_SECONDS") ?? 86_400),
+            ScrubBytesPerSecond = settings.GetBytes("SCRUB_RATE_MB") ?? 4 * BytesPerMb,
             ClusterSecret = settings.GetClusterSecret(),
             AllowedHosts =
                 AllowedHosts.Read(settings, [.. nodes.Select(node => node.Address), .. joinUrls, publicUrl, peerUrl]),
             Certificates = Certificates.FromEnvironment(settings, TimeProvider.System),
-            RedisPort = GetPort("REDIS_PORT", min: 0, "the port for Redis clients, or 0 for any free port"),
-            RedisPublicPort = GetPort("REDIS_PUBLIC_PORT", min: 1, "the port at which Redis clients reach this node"),
-            IdleTimeoutSeconds = settings.GetInteger(
-                "REDIS_IDLE_TIMEOUT_SECONDS", 0, int.MaxValue, 0, "when an idle client is closed, or 0 for never"),
+            RedisPort = settings.GetInteger("REDIS_PORT"),
+            RedisPublicPort = settings.GetInteger("REDIS_PUBLIC_PORT"),
+            IdleTimeoutSeconds = settings.GetInteger("REDIS_IDLE_TIMEOUT_SECONDS") ?? 0,
             RedisPassword = settings.GetString("REDIS_PASSWORD"),
             IsProtected = ProtectedMode.Read(settings),
-            AllowFlush = settings.GetString("ALLOW_FLUSH") != "false",
+            AllowFlush = settings.GetSwitch("ALLOW_FLUSH") ?? true,
             HasLinearizableFollowerReads = settings.GetString("FOLLOWER_READS") == "linearizable",
-            TracesKeys = settings.GetString("TRACE_KEYS") != "false",
+            TracesKeys = settings.GetSwitch("TRACE_KEYS") ?? true,
             KeyspaceEvents = GetKeyspaceEvents(settings),
             Eviction = GetEviction(settings),
             Backup = backup,
@@ -195,18 +176,12 @@ internal sealed record NodeOptions : ReplicaOptions
             },
         };
         options.ValidateCombinations(settings);
-        ValidateSyntax(settings);
+        settings.ValidateUrls();
         settings.ThrowIfInvalid();
         return options with { AdminCredentials = settings.GetAdminCredentials() };
 
-        long? GetBytes(string name, int min, string description) =>
-            settings.GetString(name) is null ? null : BytesPerMb * GetInteger(name, min, MaxDiskMb, min, description);
-
-        int? GetPort(string name, int min, string description) =>
-            settings.GetString(name) is null ? null : GetInteger(name, min, ushort.MaxValue, 0, description);
-
-        int GetInteger(string name, int min, int max, int defaultValue, string description) =>
-            settings.GetInteger(name, min, max, defaultValue, description);
+        TimeSpan? GetDuration(string name) =>
+            settings.GetInteger(name) is { } ms ? TimeSpan.FromMilliseconds(ms) : null;
     }
 
     /// <summary>Returns the default of <c>CACHE_SIZE_MB</c>: a quarter of the memory limit, if there is one.</summary>
@@ -228,24 +203,34 @@ internal sealed record NodeOptions : ReplicaOptions
     }
 
     // A node with only a NODE_ID was meant for a cluster, and must not start one of its own.
-    private static SettingsReader AddStandaloneDefaults(SettingsReader given)
+    private static void AddStandaloneDefaults(SettingsReader given)
     {
         if ((given.GetString("NODE_ID") ?? given.GetString("NODES") ?? given.GetString("JOIN")) is not null)
         {
-            return given;
+            return;
         }
 
         var url = given.GetString("PEER_URL")
             ?? given.GetString("PUBLIC_URL")
             ?? given.DerivePeerUrl(Uri.UriSchemeHttp, FirstDefaultPort)?.GetLeftPart(UriPartial.Authority)
             ?? $"http://localhost:{FirstDefaultPort}";
-        return new SettingsReader(name => given.GetString(name) ?? name switch
+        given.SetDefault("NODE_ID", StandaloneId);
+        given.SetDefault("NODES", $"{StandaloneId}={url}");
+        given.SetDefault("REDIS_PORT", "6379");
+    }
+
+    // A node that joins has no members in its settings, and does not know the size of its cluster yet.
+    private static int? GetWriteQuorum(SettingsReader settings, int nodeCount)
+    {
+        var quorum = settings.GetInteger("WRITE_QUORUM");
+        var min = nodeCount > 1 ? 1 : 0;
+        if (nodeCount > 0 && (quorum < min || quorum >= nodeCount))
         {
-            "NODE_ID" => StandaloneId,
-            "NODES" => $"{StandaloneId}={url}",
-            "REDIS_PORT" => "6379",
-            _ => null,
-        });
+            settings.AddError(
+                "WRITE_QUORUM", $"a number from {min} to {nodeCount - 1}: how many followers must acknowledge a write");
+        }
+
+        return quorum;
     }
 
     private static IReadOnlyList<NodeAddress> GetInitialMembers(SettingsReader settings, string nodeId)
@@ -340,36 +325,9 @@ internal sealed record NodeOptions : ReplicaOptions
         return EvictionSettings.None.With(values);
     }
 
-    private static void ValidateSyntax(SettingsReader settings)
-    {
-        if (settings.GetString("ALLOW_FLUSH") is not (null or "true" or "false"))
-        {
-            settings.AddError("ALLOW_FLUSH", "true or false: whether Redis clients can delete all keys at once");
-        }
-
-        if (settings.GetString("READ_REPLICA") is not (null or "true" or "false"))
-        {
-            settings.AddError("READ_REPLICA", "true or false: whether the node joins as a member that never votes");
-        }
-
-        if (settings.GetString("FOLLOWER_READS") is not (null or "stale" or "linearizable"))
-        {
-            settings.AddError("FOLLOWER_READS", "stale or linearizable: what Redis clients read on a follower's port");
-        }
-
-        // Some shells and env files keep the quotes, which would then become part of the directory name.
-        if (settings.GetString("DATA_DIR") is ['"' or '\'', ..])
-        {
-            settings.AddError("DATA_DIR", "a path without quotes");
-        }
-
-        settings.ValidateUrls();
-    }
-
     private void ValidateCombinations(SettingsReader settings)
     {
-        // A write timeout of zero has already been reported, and would make every lag invalid.
-        if (WriteTimeout > TimeSpan.Zero && ValidateLag(MinDelayMs, MaxDelayMs, WriteTimeout) is { } error)
+        if (ValidateLag(MinDelayMs, MaxDelayMs, WriteTimeout) is { } error)
         {
             var (name, other) =
                 MinDelayMs > MaxDelayMs ? ("MIN_DELAY_MS", "MAX_DELAY_MS") : ("MAX_DELAY_MS", "WRITE_TIMEOUT_MS");
@@ -394,8 +352,7 @@ internal sealed record NodeOptions : ReplicaOptions
             settings.AddError(
                 "CLUSTER_SECRET",
                 $"at least {MinSecretLength} characters long, such as the output of 'openssl rand -hex 32'. Restart "
-                + "all nodes and proxies together with the new one",
-                isSecret: true);
+                + "all nodes and proxies together with the new one");
         }
 
         // Otherwise the shards would log in to each other as the default user, which an operator can change.

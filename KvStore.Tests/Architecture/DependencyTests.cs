@@ -50,7 +50,7 @@ public sealed partial class DependencyTests
         ["src/KvStore.Scripting"] = ". Libraries Compiler Runtime",
         ["src/KvStore.Backup"] = ". Targets",
         ["src/KvStore.Client"] = "Cluster . Api Configuration",
-        ["src/KvStore.Transport"] = "Listeners Tunnels Relay Http Sockets Memory",
+        ["src/KvStore.Transport"] = "Settings Listeners Tunnels Relay Http Sockets Memory",
         ["src/KvStore.Proxy"] = ". Http Redis Leaders Telemetry Configuration",
         ["src/KvStore.Hosting"] = ". Publishing Compose Operations Resources",
         ["tools/KvStore.Cli"] = ". Commands Export Restore Import Infrastructure",

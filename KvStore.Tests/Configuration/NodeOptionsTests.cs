@@ -78,19 +78,21 @@ public sealed class NodeOptionsTests
     [InlineData("MAX_DELAY_MS", "5000")] // No write would reach its quorum.
     [InlineData("REDIS_PORT", "65536")]
     [InlineData("REDIS_PUBLIC_PORT", "0")]
-    [InlineData("ALLOW_FLUSH", "yes")]
+    [InlineData("ALLOW_FLUSH", "maybe")]
     [InlineData("NOTIFY_KEYSPACE_EVENTS", "true")]
-    [InlineData("MAXMEMORY", "1.5gb")]
+    [InlineData("MAXMEMORY", "1,5gb")]
     [InlineData("MAXMEMORY_POLICY_DB15", "lru")]
     [InlineData("CACHE_SIZE_MB", "15")]
-    [InlineData("CACHE_SIZE_MB", "1G")]
+    [InlineData("CACHE_SIZE_MB", "1,024")]
+    [InlineData("BACKUP_INTERVAL_HOURS", "0,5")] // Not 5 hours.
+    [InlineData("WRITE_TIMEOUT_MS", "5mb")]
     [InlineData("ZONE", "eu west")]
-    [InlineData("READ_REPLICA", "yes")]
+    [InlineData("READ_REPLICA", "2")]
     [InlineData("READ_REPLICA", "true")] // A cluster starts with voters only.
-    [InlineData("SOCKETS", "epoll")]
+    [InlineData("SOCKETS", "io_uring")]
     [InlineData("PREFERRED_LEADER", "follower9")]
     [InlineData("WRITE_QUORUM", "0")]
-    [InlineData("DATA_DIR", "\"/data\"")]
+    [InlineData("DATA_DIR", "$HOME/data")]
     [InlineData("urls", "\"http://localhost:8000\"")]
     public void An_invalid_value_is_rejected(string name, string value) => Assert.StartsWith(
         $"{name} is '{value}', but must be ",
@@ -107,7 +109,7 @@ public sealed class NodeOptionsTests
         StringComparison.Ordinal);
 
     [Theory]
-    [InlineData("PROTECTED_MODE", "no")]
+    [InlineData("PROTECTED_MODE", "none")]
     [InlineData("PUBLISHED_ADDRESS", "localhost")]
     public void An_unclear_setting_for_protected_mode_is_rejected(string name, string value) =>
         Assert.StartsWith(name, Assert.Single(ReadErrors((name, value))), StringComparison.Ordinal);

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using KvStore.Client;
 using KvStore.Node;
 using KvStore.Proxy;
 using KvStore.ServiceDefaults;
@@ -15,7 +16,8 @@ public sealed class FailedTaskTests
     {
         using var folder = new TemporaryFolder();
         using var stopping = new CancellationTokenSource();
-        var args = CreateArguments(new() { ["DATA_DIR"] = folder.Path, ["REDIS_IDLE_TIMEOUT_SECONDS"] = "3600" });
+        var args = CreateArguments(
+            Servers.Node, new() { ["DATA_DIR"] = folder.Path, ["REDIS_IDLE_TIMEOUT_SECONDS"] = "3600" });
 
         await AssertFailsAsync(() => NodeHost.RunAsync(args, new BrokenClock(task), stopping.Token), stopping.Cancel);
     }
@@ -24,19 +26,18 @@ public sealed class FailedTaskTests
     public async Task A_proxy_exits_with_an_error()
     {
         await using var cluster = await TestCluster.StartAsync(new() { Size = 2 });
-        var args = CreateArguments(new() { ["NODES"] = cluster.NodesSetting });
+        var args = CreateArguments(Servers.Proxy, new() { ["NODES"] = cluster.NodesSetting });
         var clock = new BrokenClock("FollowerWarmUp");
         await using var proxy = ProxyApplication.Build(args, ProxyCommands.Classifier, clock);
 
         await AssertFailsAsync(proxy.RunServicesAsync, proxy.Lifetime.StopApplication);
     }
 
-    private static string[] CreateArguments(Dictionary<string, string> settings)
+    private static string[] CreateArguments(Servers server, Dictionary<string, string> settings)
     {
         settings["urls"] = $"http://127.0.0.1:{FreePort.Next()}";
         settings["REDIS_PORT"] = $"{FreePort.Next()}";
-        var all = settings.UnionBy(InProcessHost.DefaultSettings, setting => setting.Key);
-        return [.. all.Select(setting => $"--{setting.Key}={setting.Value}")];
+        return InProcessHost.CreateArguments(server, settings);
     }
 
     private static async Task AssertFailsAsync(Func<Task> run, Action stop)

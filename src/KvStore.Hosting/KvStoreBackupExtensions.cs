@@ -74,5 +74,5 @@ public static class KvStoreBackupExtensions
 
     // The nodes' working directory is inside the package.
     private static string Resolve(IResourceBuilder<KvStoreResource> cluster, string url) =>
-        IsPath(url) ? Path.GetFullPath(url, cluster.ApplicationBuilder.AppHostDirectory) : url;
+        IsPath(url) ? cluster.GetHostPath(url) : url;
 }

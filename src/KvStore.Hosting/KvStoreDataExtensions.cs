@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using Aspire.Hosting.ApplicationModel;
+using KvStore.Client;
 using KvStore.Hosting;
 
 namespace Aspire.Hosting;
@@ -50,9 +51,15 @@ public static partial class KvStoreDataExtensions
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(source);
         ThrowIfReadOnly(isReadOnly);
-        var path = Path.GetFullPath(source, cluster.ApplicationBuilder.AppHostDirectory);
+        var path = cluster.GetHostPath(source);
         return cluster.WithData(path, _ => CreateMount(path, ContainerMountType.BindMount));
     }
+
+    /// <summary>Returns the full form of a path that starts at <c>~</c> or at the AppHost's directory.</summary>
+    internal static string GetHostPath(this IResourceBuilder<KvStoreResource> cluster, string path) => Path.GetFullPath(
+        ValueParser.ParsePath(path) ?? throw new DistributedApplicationException(
+            $"The path '{path}' starts with something that only a shell expands. Write it out, or start it with ~/."),
+        cluster.ApplicationBuilder.AppHostDirectory);
 
     /// <summary>Creates the mount of a node's own volume. The nodes may be deployed to different hosts.</summary>
     internal static ContainerMountAnnotation CreateVolumeMount(KvStoreNodeResource node, string? name) =>

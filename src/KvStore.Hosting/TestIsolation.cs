@@ -19,7 +19,7 @@ internal static class TestIsolation
     {
         var isTest = AppDomain.CurrentDomain.GetAssemblies()
             .Any(assembly => assembly.GetName().Name == "Aspire.Hosting.Testing");
-        return builder.ExecutionContext.IsRunMode && builder.Configuration.GetValue(Key, isTest);
+        return builder.ExecutionContext.IsRunMode && (builder.Configuration.GetSwitch(Key) ?? isTest);
     }
 
     /// <summary>Keeps the nodes' data and backups in the temporary directory, however they were configured.</summary>

@@ -14,7 +14,7 @@ public static class ProxyApplication
     /// <exception cref="SettingsException">A setting is missing or invalid.</exception>
     public static WebApplication Build(string[] args, CommandClassifier commands, TimeProvider? time = null)
     {
-        var builder = WebApplication.CreateSlimBuilder(["--hostBuilder:reloadConfigOnChange=false", .. args]);
+        var builder = WebApplication.CreateSlimBuilder(SettingArguments.Translate(args, Servers.Proxy));
         var options = ProxyOptions.Read(builder.Configuration);
         builder.AddServiceDefaults();
         builder.UseApiServer(ProxyOptions.DefaultHttpPort, options.Certificates);
@@ -30,6 +30,7 @@ public static class ProxyApplication
         builder.Services.AddHostedService(provider => provider.GetRequiredService<RedisEndpoint>());
 
         var app = builder.Build();
+        app.ReportIgnoredSettings();
         app.ReportListeners(options.Certificates);
         app.UseHttpMemory();
         app.UseAdmission(proxyToken: null);

@@ -24,7 +24,7 @@ internal static partial class WebApp
     {
         var builder = WebApplication.CreateBuilder(new WebApplicationOptions
         {
-            Args = ["--hostBuilder:reloadConfigOnChange=false", .. args],
+            Args = SettingArguments.Translate(args, Servers.Page),
             ApplicationName = typeof(WebApp).Assembly.GetName().Name,
             ContentRootPath = AppContext.BaseDirectory,
         });
@@ -80,6 +80,7 @@ internal static partial class WebApp
         });
 
         var app = builder.Build();
+        app.ReportIgnoredSettings();
         options.Certificates?.OnReloadFailed = reason => LogCertificateReloadFailed(app.Logger, reason);
         app.Services.GetRequiredService<LoginThrottle>()
             .Observe(app.Services.GetRequiredService<IMeterFactory>().Create(LoginThrottle.MeterName));

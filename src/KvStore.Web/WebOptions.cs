@@ -53,15 +53,14 @@ internal sealed record WebOptions(
     /// <exception cref="SettingsException">A setting is invalid.</exception>
     public static WebOptions Read(IConfiguration configuration)
     {
-        var settings = new SettingsReader(name => configuration[name]);
+        var settings = ServerSettings.Open(configuration, Servers.Page);
         var seeds = ClusterSeeds.Read(settings);
         var token = settings.GetString("WEB_TOKEN");
         if (token is { Length: < MinTokenLength })
         {
             settings.AddError(
                 "WEB_TOKEN",
-                $"at least {MinTokenLength} characters long. Use `openssl rand -hex 32`, or leave it unset",
-                isSecret: true);
+                $"at least {MinTokenLength} characters long. Use `openssl rand -hex 32`, or leave it unset");
         }
 
         var options = new WebOptions(

@@ -16,8 +16,8 @@ public sealed class NodeProcessTests
     private static readonly string Dotnet = Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet";
 
     [Theory]
-    [InlineData("node", "KvStore.Node.dll")]
-    [InlineData("proxy", "KvStore.Node.dll", "proxy", "--READER_PORT=0")]
+    [InlineData("node", "KvStore.Node.dll", "--NODE_ID=leader", "--REDIS_PORT=0")]
+    [InlineData("proxy", "KvStore.Node.dll", "proxy", "--REDIS_PORT=0", "--READER_PORT=0")]
     [InlineData("cluster page", "KvStore.Web.dll")]
     public async Task A_port_in_use_makes_a_program_exit_with_a_message_and_no_stack_trace(
         string role, params string[] command)
@@ -26,10 +26,11 @@ public sealed class NodeProcessTests
         listener.Start();
         using var folder = new TemporaryFolder();
         var url = $"http://{listener.LocalEndpoint}";
-        string[] settings = ["--NODE_ID=leader", $"--NODES=leader={url}", "--REDIS_PORT=0", $"--urls={url}"];
+        string[] settings = [$"--NODES=leader={url}", $"--urls={url}"];
+        string[] data = role == "node" ? [$"--DATA_DIR={folder.Path}"] : [];
 
         var result = await ChildProcess.RunAsync(
-            Dotnet, [.. command, .. settings, $"--DATA_DIR={folder.Path}"], Timeout, folder: AppContext.BaseDirectory);
+            Dotnet, [.. command, .. settings, .. data], Timeout, folder: AppContext.BaseDirectory);
 
         Assert.Equal(1, result.ExitCode);
         Assert.Equal(

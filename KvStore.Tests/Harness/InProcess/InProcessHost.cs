@@ -1,4 +1,5 @@
 using System.Net.Security;
+using KvStore.Client;
 using Microsoft.AspNetCore.Builder;
 
 namespace KvStore.Tests.Harness;
@@ -79,18 +80,20 @@ public abstract class InProcessHost : NodeEndpoint
         GC.SuppressFinalize(this);
     }
 
+    /// <summary>Returns the test defaults and some settings as arguments, without those of other programs.</summary>
+    internal static string[] CreateArguments(Servers server, IEnumerable<KeyValuePair<string, string>> settings) =>
+    [
+        .. DefaultSettings.Concat(settings)
+            .Where(setting => Settings.Find(setting.Key)?.ReadBy.HasFlag(server) != false)
+            .Select(setting => $"--{setting.Key}={setting.Value}"),
+    ];
+
     /// <summary>Builds an application from command-line arguments, and returns once it is listening.</summary>
     /// <param name="settings">Environment variables, which override the test defaults and earlier entries.</param>
     protected static async Task<WebApplication> StartApplicationAsync(
-        Func<string[], WebApplication> build, IEnumerable<KeyValuePair<string, string>> settings)
+        Servers server, Func<string[], WebApplication> build, IEnumerable<KeyValuePair<string, string>> settings)
     {
-        var merged = new Dictionary<string, string>(DefaultSettings);
-        foreach (var (name, value) in settings)
-        {
-            merged[name] = value;
-        }
-
-        var app = build([.. merged.Select(setting => $"--{setting.Key}={setting.Value}")]);
+        var app = build(CreateArguments(server, settings));
         try
         {
             await app.StartAsync();

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using KvStore.Client;
 using KvStore.Node;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
@@ -30,6 +31,7 @@ public sealed class TestNode : InProcessHost
         Action<IServiceCollection>? configureServices = null)
     {
         var app = await StartApplicationAsync(
+            Servers.Node,
             args => NodeApplication.Build(args, Configure),
             [new("NODE_ID", id), new("urls", url), .. settings]);
         return new TestNode(id, app);

@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using KvStore.Client;
 using KvStore.Node;
 using KvStore.Proxy;
 using Microsoft.AspNetCore.Builder;
@@ -30,7 +31,7 @@ public sealed class TestProxy : InProcessHost
             ["LEADER_TIMEOUT_MS"] = "60000", // An election on a busy machine can take long.
         };
         var app = await StartApplicationAsync(
-            args => ProxyApplication.Build(args, ProxyCommands.Classifier), defaults.Concat(variables));
+            Servers.Proxy, args => ProxyApplication.Build(args, ProxyCommands.Classifier), defaults.Concat(variables));
         return new TestProxy(app);
     }
 

@@ -19,7 +19,7 @@ internal sealed class ProcessNode(
     public required string Build { get; set; }
 
     /// <summary>The program's arguments, such as <c>proxy</c>.</summary>
-    public IReadOnlyList<string> Arguments { get; init; } = [];
+    public IReadOnlyList<string> Arguments { get; set; } = [];
 
     /// <summary>A command that runs the program as its only child, such as <c>unshare --fork</c>.</summary>
     public IReadOnlyList<string> Wrapper { get; set; } = [];

@@ -47,6 +47,11 @@ public sealed class Certificates(string? certificateFile, string? keyFile, strin
     {
         var certificateFile = settings.GetString("TLS_CERT_FILE");
         var caFile = settings.GetString("TLS_CA_CERT_FILE");
+        if (certificateFile is null && settings.GetString("TLS_KEY_FILE") is not null)
+        {
+            settings.AddError("TLS_CERT_FILE", "the certificate for the key in TLS_KEY_FILE, or TLS stays off");
+        }
+
         if (certificateFile is null && caFile is null)
         {
             return null;

@@ -8,30 +8,35 @@ namespace KvStore.Client;
 public sealed class SettingsReader(Func<string, string?> getValue)
 {
     private readonly List<string> _errors = [];
+    private readonly Dictionary<string, (string Variable, string? Text, string? Value)> _read = [];
 
-    /// <summary>Returns a setting without surrounding white space, or null if it is unset or empty.</summary>
-    public string? GetString(string name) => getValue(name)?.Trim() is { Length: > 0 } value ? value : null;
+    /// <summary>
+    /// Returns a setting, under whichever of its names it is given, in its normal spelling: a switch as <c>true</c> or
+    /// <c>false</c>, and a size or a duration as a number in the unit of its name.
+    /// </summary>
+    /// <returns>Null if it is unset or empty, or if it is invalid, which records an error.</returns>
+    public string? GetString(string name) => Read(name).Value;
 
-    /// <summary>Returns a numeric setting. An invalid value records an error and yields 0.</summary>
-    /// <param name="name">The setting's name.</param>
-    /// <param name="min">The inclusive lower bound.</param>
-    /// <param name="max">The inclusive upper bound.</param>
-    /// <param name="defaultValue">The value to return if the setting is unset.</param>
-    /// <param name="description">What the number means, for the error message.</param>
-    public double GetNumber(string name, double min, double max, double defaultValue, string description)
+    /// <summary>Returns a numeric setting in the unit of its name, or null like <see cref="GetString"/>.</summary>
+    public double? GetNumber(string name) =>
+        GetString(name) is { } text ? double.Parse(text, CultureInfo.InvariantCulture) : null;
+
+    /// <summary>Returns a numeric setting, rounded up, or null like <see cref="GetString"/>.</summary>
+    public int? GetInteger(string name) => GetNumber(name) is { } number ? (int)Math.Ceiling(number) : null;
+
+    /// <summary>Returns a size in bytes, or null like <see cref="GetString"/>.</summary>
+    public long? GetBytes(string name) => GetNumber(name) is { } mb ? (long)Math.Round(mb * (1 << 20)) : null;
+
+    /// <summary>Returns a switch, or null like <see cref="GetString"/>.</summary>
+    public bool? GetSwitch(string name) => GetString(name) is { } text ? text == "true" : null;
+
+    /// <summary>Gives a setting a value, unless it has one.</summary>
+    public void SetDefault(string name, string value)
     {
-        if (GetString(name) is not { } text)
+        if (Read(name).Text is null)
         {
-            return defaultValue;
+            _read[name] = (name, value, value);
         }
-
-        if (double.TryParse(text, CultureInfo.InvariantCulture, out var value) && value >= min && value <= max)
-        {
-            return value;
-        }
-
-        AddError(name, $"a number from {min} to {max}: {description}");
-        return 0;
     }
 
     /// <summary>Returns an absolute http or https URL, or null if the setting is unset or invalid.</summary>
@@ -54,12 +59,16 @@ public sealed class SettingsReader(Func<string, string?> getValue)
     /// <summary>Records a validation error of the form "NAME is 'value', but must be EXPECTED."</summary>
     /// <param name="name">The setting's name.</param>
     /// <param name="expected">A phrase that describes the valid values, such as "true or false".</param>
-    /// <param name="isSecret">True to mask the value in the message.</param>
+    /// <param name="isSecret">True to mask the value in the message, as that of a secret always is.</param>
     public void AddError(string name, string expected, bool isSecret = false)
     {
-        var value = isSecret ? "***" : GetString(name);
-        _errors.Add($"{name} is '{value}', but must be {expected.TrimEnd('.')}.");
+        var (variable, text, _) = Read(name);
+        var shown = isSecret || Settings.Find(name) is { IsSecret: true } ? "***" : text;
+        AddError($"{variable} is '{shown}', but must be {expected.TrimEnd('.')}.");
     }
+
+    /// <summary>Records a validation error, in full sentences.</summary>
+    public void AddError(string message) => _errors.Add(message);
 
     /// <summary>Throws if any setting read so far was invalid.</summary>
     /// <exception cref="SettingsException">The exception lists all validation errors.</exception>
@@ -69,5 +78,73 @@ public sealed class SettingsReader(Func<string, string?> getValue)
         {
             throw new SettingsException(_errors);
         }
+    }
+
+    // Docker's --env-file and some shells keep the quotes. In a secret, they may be meant.
+    private static string Unquote(string text) =>
+        text is ['"' or '\'', .., _] && text[^1] == text[0] ? text[1..^1].Trim() : text;
+
+    private (string Variable, string? Text, string? Value) Read(string name)
+    {
+        if (_read.TryGetValue(name, out var known))
+        {
+            return known;
+        }
+
+        var setting = Settings.Find(name);
+        var given = (setting?.Variables ?? [name])
+            .Select(variable => (Variable: variable, Text: ReadVariable(variable, setting)))
+            .Where(source => source.Text is [_, ..])
+            .DistinctBy(source => source.Text)
+            .ToList();
+        if (given is [var first, var second, ..])
+        {
+            AddError($"{first.Variable} and {second.Variable} are one setting, but have different values. Remove one.");
+        }
+
+        var (variable, text) = given.FirstOrDefault((name, null));
+        var value = text is null || setting is null ? text : setting.Normalize(text);
+        _read[name] = (variable, text, value);
+        if (text is not null && value is null)
+        {
+            const string ServiceLink = "a port number. Kubernetes sets this variable for a Service of that name: set "
+                + "enableServiceLinks: false in the pod's spec, or give the variable a value there";
+            AddError(name, text.StartsWith("tcp://", StringComparison.Ordinal) ? ServiceLink : setting!.Expected);
+        }
+
+        return _read[name];
+    }
+
+    private string? ReadVariable(string variable, Setting? setting)
+    {
+        var text = getValue(variable)?.Trim();
+        if (text is not [_, ..] || setting is null)
+        {
+            return text;
+        }
+
+        var isFile = setting.IsSecret && variable.EndsWith(Setting.FileSuffix, StringComparison.Ordinal);
+        return isFile ? ReadSecret(variable, Unquote(text)) : setting.IsSecret ? text : Unquote(text);
+    }
+
+    private string? ReadSecret(string variable, string path)
+    {
+        var error = $"{variable} is '{path}', but must be a file with the secret on one line.";
+        try
+        {
+            var secret = File.ReadAllText(ValueParser.ParsePath(path) ?? path).Trim();
+            if (secret != "" && !secret.Contains('\n'))
+            {
+                return secret;
+            }
+
+            AddError($"{error} It is empty, or has several lines.");
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            AddError($"{error} {e.Message}");
+        }
+
+        return null;
     }
 }

@@ -52,8 +52,7 @@ public static class SettingsReaderExtensions
             ?? settings.GetSecretFromFile("CLUSTER_SECRET_FILE", "a file that can be read or created");
         if (secret is not null && secret.AsSpan().ContainsAnyExceptInRange(' ', '~'))
         {
-            settings.AddError(
-                "CLUSTER_SECRET", "printable ASCII, because it is sent in an HTTP header", isSecret: true);
+            settings.AddError("CLUSTER_SECRET", "printable ASCII, because it is sent in an HTTP header");
         }
 
         return secret;

@@ -37,7 +37,8 @@ internal static class ClusterPublisher
 
     private static async Task PublishAsync(PipelineStepContext context)
     {
-        var isEnabled = context.Services.GetRequiredService<IConfiguration>().GetValue("KvStore:PublishCompose", true);
+        var isEnabled =
+            context.Services.GetRequiredService<IConfiguration>().GetSwitch("KvStore:PublishCompose") ?? true;
         if (isEnabled && !context.Model.Resources.OfType<IComputeEnvironmentResource>().Any())
         {
             await ComposeFolder.WriteAsync(context);

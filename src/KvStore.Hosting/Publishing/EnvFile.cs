@@ -109,6 +109,6 @@ internal sealed partial class EnvFile(string path)
     [GeneratedRegex(@"^\s*(export\s+)?(?<name>\w+)\s*[=:](?<value>.*)")]
     private static partial Regex AssignmentRegex();
 
-    [GeneratedRegex("""^('(?<text>[^']*)'|"(?<text>[^"$\\]*)"|(?<text>[^'"$\\\s]*))$""")]
+    [GeneratedRegex("""^('(?<text>[^']*)'|"(?<text>[^"$\\]*)"|(?<text>[^'"$\\\s]*))(\s+#.*)?$""")]
     private static partial Regex LiteralRegex();
 }

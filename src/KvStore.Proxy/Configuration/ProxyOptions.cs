@@ -12,7 +12,6 @@ internal sealed record ProxyOptions
     private const int DefaultRedisPort = 6390;
     private const int DefaultReaderPort = 6391;
     private const int DefaultLeaderTimeoutMs = 10_000;
-    private const int MaxLeaderTimeoutMs = 600_000;
 
     // The rest of the heap is for garbage, pooled buffers, and the memory of evicted clients until they have closed.
     private const double HeapShare = 1.0 / 3;
@@ -53,29 +52,23 @@ internal sealed record ProxyOptions
     /// </exception>
     public static ProxyOptions Read(IConfiguration configuration)
     {
-        var settings = new SettingsReader(name => configuration[name]);
+        var settings = ServerSettings.Open(configuration, Servers.Proxy);
         var secret = settings.GetClusterSecret();
         var seeds = ClusterSeeds.Read(settings);
 
         // Proxies that share a machine have chosen their own ports, and must not collide on this one.
-        var hasReaderPort = settings.GetString("READER_PORT") is not null || settings.GetString("REDIS_PORT") is null;
-        var readerPort = settings.GetInteger(
-            "READER_PORT", 0, ushort.MaxValue, DefaultReaderPort, "the port of the reader endpoint, or 0 for any port");
+        var redisPort = settings.GetInteger("REDIS_PORT");
+        int? defaultReaderPort = redisPort is null ? DefaultReaderPort : null;
         var options = new ProxyOptions
         {
             Seeds = seeds,
             AllowedHosts =
                 AllowedHosts.Read(settings, [.. seeds.Nodes.Select(node => node.Address), .. seeds.JoinUrls]),
-            RedisPort = settings.GetInteger(
-                "REDIS_PORT", 0, ushort.MaxValue, DefaultRedisPort, "the port for Redis clients, or 0 for any port"),
-            ReaderPort = hasReaderPort ? readerPort : null,
+            RedisPort = redisPort ?? DefaultRedisPort,
+            ReaderPort = settings.GetInteger("READER_PORT") ?? defaultReaderPort,
             Zone = settings.GetZone(),
-            LeaderTimeout = TimeSpan.FromMilliseconds(settings.GetInteger(
-                "LEADER_TIMEOUT_MS",
-                min: 1,
-                MaxLeaderTimeoutMs,
-                DefaultLeaderTimeoutMs,
-                "how long a request waits for a leader")),
+            LeaderTimeout =
+                TimeSpan.FromMilliseconds(settings.GetInteger("LEADER_TIMEOUT_MS") ?? DefaultLeaderTimeoutMs),
             Connections = ConnectionOptions.Read(settings, HeapShare),
             PeerToken = ServerSettings.CreatePeerToken(secret, settings.GetString("REDIS_PASSWORD")),
             HasPassword = settings.GetString("REDIS_PASSWORD") is not null,

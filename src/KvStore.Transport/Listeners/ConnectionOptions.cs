@@ -15,7 +15,6 @@ public sealed record ConnectionOptions(
 {
     private const int MinMb = 1;
     private const int MaxDefaultMb = 1 << 10;
-    private const int MaxMb = 1 << 20;
 
     /// <summary>Reads the settings. An invalid value records an error.</summary>
     /// <param name="heapShare">
@@ -26,22 +25,10 @@ public sealed record ConnectionOptions(
     {
         var heapMb = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes >> 20;
         var defaultMb = (int)Math.Clamp(heapMb * heapShare, MinMb, MaxDefaultMb);
-        long mb = settings.GetInteger(MemoryBudget.Setting, MinMb, MaxMb, defaultMb, "the memory for clients in MiB");
-        var loginTimeoutMs = settings.GetInteger(
-            Admission.TimeoutSetting, 100, 3_600_000, 30_000, "how long a client may take to log in");
-        var keepAliveSeconds = settings.GetInteger(
-            "TCP_KEEPALIVE_SECONDS",
-            min: 0,
-            int.MaxValue,
-            TcpKeepAlive.DefaultSeconds,
-            "the silence after which a client's connection is probed, or 0 for never");
-        var sockets = settings.GetString("SOCKETS");
-        if (sockets is not (null or "runtime"))
-        {
-            settings.AddError("SOCKETS", "'runtime' for the .NET runtime's sockets, or no value for epoll");
-        }
-
-        var usesRuntimeSockets = sockets == "runtime" || !OperatingSystem.IsLinux();
-        return new(mb << 20, TimeSpan.FromMilliseconds(loginTimeoutMs), keepAliveSeconds, usesRuntimeSockets);
+        return new(
+            settings.GetBytes(MemoryBudget.Setting) ?? (long)defaultMb << 20,
+            TimeSpan.FromMilliseconds(settings.GetInteger(Admission.TimeoutSetting) ?? 30_000),
+            settings.GetInteger("TCP_KEEPALIVE_SECONDS") ?? TcpKeepAlive.DefaultSeconds,
+            UsesRuntimeSockets: settings.GetString("SOCKETS") == "runtime" || !OperatingSystem.IsLinux());
     }
 }

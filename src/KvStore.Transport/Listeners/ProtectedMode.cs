@@ -27,12 +27,6 @@ public static class ProtectedMode
     /// <summary>Returns whether protected mode is on. An invalid value records an error.</summary>
     public static bool Read(SettingsReader settings)
     {
-        var value = settings.GetString(Setting);
-        if (value is not (null or "true" or "false"))
-        {
-            settings.AddError(Setting, "true or false: whether a node without a password refuses other machines");
-        }
-
         // A container cannot tell its host from a machine beyond it, but only the host reaches a port that is published
         // on a loopback address.
         var published = settings.GetString(PublishedAddressSetting);
@@ -42,7 +36,7 @@ public static class ProtectedMode
             settings.AddError(PublishedAddressSetting, "the IP address on which the container's ports are published");
         }
 
-        return value is null ? address is null || !IsLoopback(address) : value != "false";
+        return settings.GetSwitch(Setting) ?? (address is null || !IsLoopback(address));
     }
 
     /// <summary>Returns whether a connection comes from this machine.</summary>

@@ -2,21 +2,25 @@ using KvStore.Client;
 
 namespace KvStore.Transport;
 
-/// <summary>Reads the settings that a node and a proxy have in common.</summary>
+/// <summary>Reads the settings that the servers have in common.</summary>
 public static class ServerSettings
 {
-    /// <summary>Returns an integer setting. An invalid value records an error.</summary>
-    /// <param name="description">What the number means, for the error message.</param>
-    public static int GetInteger(
-        this SettingsReader settings, string name, int min, int max, int defaultValue, string description)
+    /// <summary>Validates each of a program's settings on its own, and returns a reader that has the errors.</summary>
+    /// <param name="configuration">Receives the normal spellings, because the telemetry reads it directly.</param>
+    public static SettingsReader Open(IConfiguration configuration, Servers server)
     {
-        var number = settings.GetNumber(name, min, max, defaultValue, description);
-        if (number != Math.Floor(number))
+        var settings = new SettingsReader(name => configuration[name]);
+        foreach (var setting in Settings.All.Where(setting => setting.ReadBy.HasFlag(server)))
         {
-            settings.AddError(name, $"an integer: {description}");
+            var value = settings.GetString(setting.Name);
+            if (!setting.IsSecret && (value ?? configuration[setting.Name]) is not null)
+            {
+                configuration[setting.Name] = value ?? "";
+            }
         }
 
-        return (int)number;
+        ForeignVariables.Validate(configuration, settings, server);
+        return settings;
     }
 
     /// <summary>

@@ -45,11 +45,11 @@ internal sealed class CliContext(Func<string, string?> environment, TextWriter o
     public bool HasBackupUrl => Read(settings => settings.GetString(BackupSettingException.UrlSetting)) is not null;
 
     /// <summary>Whether the tool runs with the environment of a shard's node, as in its container.</summary>
-    public bool IsOnShard => !string.IsNullOrEmpty(environment("SHARDS"));
+    public bool IsOnShard => GetVariable("SHARDS") is not null;
 
     /// <summary>The names in <c>SHARDS</c>; none unless <see cref="IsOnShard"/>.</summary>
     public IEnumerable<string> ShardNames =>
-        (environment("SHARDS") ?? "").Split(',').Select(entry => entry.Split('=')[0].Trim()).Where(name => name != "");
+        (GetVariable("SHARDS") ?? "").Split(',').Select(entry => entry.Split('=')[0].Trim()).Where(name => name != "");
 
     public void WriteJson<T>(T value) => output.WriteLine(JsonSerializer.Serialize(value, JsonOptions));
 
@@ -112,10 +112,7 @@ internal sealed class CliContext(Func<string, string?> environment, TextWriter o
             : Path.GetTempPath();
 
     /// <summary>Returns the space that <c>MIN_FREE_DISK_MB</c> reserves for a node, or 0 if it is unset.</summary>
-    public long GetConfiguredReserveBytes() =>
-        int.TryParse(environment("MIN_FREE_DISK_MB"), CultureInfo.InvariantCulture, out var megabytes)
-            ? (long)megabytes << 20
-            : 0;
+    public long GetConfiguredReserveBytes() => Read(settings => settings.GetBytes("MIN_FREE_DISK_MB")) ?? 0;
 
     /// <summary>Creates the target at a URL or, if that is null, at <c>BACKUP_URL</c>.</summary>
     /// <exception cref="SettingsException">There is no URL, or it or a variable is invalid.</exception>
@@ -125,10 +122,13 @@ internal sealed class CliContext(Func<string, string?> environment, TextWriter o
         try
         {
             var location = url ?? settings.GetString(BackupSettingException.UrlSetting) ?? "";
-            return BackupTarget.Create(location, settings.GetString);
+            var target = BackupTarget.Create(location, settings.GetString);
+            settings.ThrowIfInvalid();
+            return target;
         }
         catch (BackupSettingException e)
         {
+            settings.ThrowIfInvalid(); // A variable that is invalid has looked unset.
             var isOption = url is not null && e.Name == BackupSettingException.UrlSetting;
             throw new SettingsException([isOption ? $"--url must be {e.Expected}." : e.Message]);
         }

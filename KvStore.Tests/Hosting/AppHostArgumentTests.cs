@@ -24,6 +24,18 @@ public sealed class AppHostArgumentTests
         Assert.Equal("s3cret", await parameter.GetValueAsync(TestRun.Token));
     }
 
+    [Fact]
+    public async Task A_node_does_not_inherit_the_variables_of_another_Redis()
+    {
+        await using var builder = await CreateAsync("--Followers=0");
+        builder.Configuration["REDIS_AUTH"] = "other";
+        builder.Configuration["VALKEY_PASSWORD"] = "other";
+
+        var variables = await builder.GetEnvironmentAsync(builder.Resources.OfType<KvStoreNodeResource>().First());
+
+        Assert.Equal(("", ""), (variables["REDIS_AUTH"], variables["VALKEY_PASSWORD"]));
+    }
+
     private static Task<IDistributedApplicationTestingBuilder> CreateAsync(string argument) =>
         DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>([argument], TestRun.Token);
 }

@@ -1,6 +1,7 @@
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using KvStore.Client;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
@@ -240,9 +241,22 @@ internal static class ClusterResourceExtensions
                 {
                     variables["REDIS_PASSWORD"] = ""; // One in the AppHost's environment is not the cluster's.
                 }
+
+                foreach (var name in ListVariablesOfRedis(cluster.ApplicationBuilder.Configuration))
+                {
+                    variables.TryAdd(name, "");
+                }
             }
         }
     }
+
+    // A developer's shell can have variables for another Redis. A program that inherited them would use that password,
+    // or refuse to start.
+    private static IEnumerable<string> ListVariablesOfRedis(IConfiguration configuration) =>
+        from variable in configuration.GetChildren()
+        where variable.Key.Split('_')[0] is "REDIS" or "VALKEY" && variable.Key != "REDIS_PASSWORD_FILE"
+        where Settings.Find(variable.Key)?.Name != variable.Key
+        select variable.Key;
 
     // The voters form the cluster, and the read replicas join it. A proxy and the page also start at the read replicas,
     // which may be all that is left after a recovery.

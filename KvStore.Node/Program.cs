@@ -54,9 +54,10 @@ public static class Program
                     $"'{command}' is a command of the kvstore tool. Run 'kvstore {command} --help' for its usage.");
                 return 1;
             case [var first, ..] when IsCommandName(first):
+                // The rest of the argument may have a password.
                 await Console.Error.WriteLineAsync(
-                    $"'{first}' is not a command. The image runs no shell or script: give it only the server's "
-                    + $"arguments, as in `command: --requirepass PASSWORD`.{Environment.NewLine}{Usage}");
+                    $"'{first.Split(' ')[0]}' is not a command, and a node runs no script. Give only the settings, "
+                    + "each as its own argument, as in `command: --requirepass PASSWORD`. See --help for more.");
                 return 1;
             default:
                 PrivateFiles.RestrictProcess();

@@ -368,7 +368,7 @@ internal sealed record NodeOptions : ReplicaOptions
             settings.AddError("SHARDS", $"a list with an https URL for {plainShard.Name}, which is sent the secret");
         }
 
-        if (PeerUrl.Scheme == Uri.UriSchemeHttps && Certificates?.LocalCertificate is null)
+        if (PeerUrl.Scheme == Uri.UriSchemeHttps && settings.GetString("TLS_CERT_FILE") is null)
         {
             settings.AddError(
                 "TLS_CERT_FILE", "a PEM file with the node's certificate, because its address for peers uses https");

@@ -30,6 +30,12 @@ public static class ProgramRunner
             await error.WriteLineAsync($"The {role} has stopped. {e.Message}");
             return 1;
         }
+        catch (InvalidDataException e) when (e.InnerException is FormatException)
+        {
+            // The first message names the appsettings.json, and the innermost has the position.
+            await error.WriteLineAsync($"The {role} cannot start. {e.Message} {e.GetBaseException().Message}");
+            return 1;
+        }
         catch (Exception e) when (isOperatorError(e)
             || e is OptionsValidationException or IOException or UnauthorizedAccessException or SocketException)
         {

@@ -23,7 +23,9 @@ public sealed class SettingSpellingTests : IDisposable
     [InlineData("", "valkey-server", "--save", "", "--redis-password", Password)]
     [InlineData("", $"REDIS_PASSWORD={Password}")]
     [InlineData("", "/REDIS_PASSWORD", Password)]
+    [InlineData("", $"--requirepass \"{Password}\"", "--save 60 1", "--bind", "0.0.0.0", "::")]
     [InlineData($"VALKEY_PASSWORD={Password}")]
+    [InlineData($"RedisPassword={Password}")]
     [InlineData($"REDIS_PASS={Password}", "--requirepass", Password)]
     [InlineData($"REDIS_PASSWORD={Password} ALLOW_EMPTY_PASSWORD=yes REDIS_REPLICATION_MODE=master")]
     public void A_password_is_set(string variables, params string[] args) =>
@@ -63,13 +65,19 @@ public sealed class SettingSpellingTests : IDisposable
     [InlineData("that variable is empty", "", "--requirepass", "", "--port", "0")]
     [InlineData("that variable is empty", "", "--requirepass", "--appendonly", "yes")]
     [InlineData("nothing has expanded", "", "--requirepass", "$(REDIS_PASSWORD)")]
-    [InlineData("Argument 3 belongs to no setting", "", "--requirepass", "two", Password)]
+    [InlineData("nothing has expanded", "", "--requirepass", "$(cat /run/secrets/redis)")]
+    [InlineData("Argument 3 is not one setting", "", "--requirepass", "two", Password)]
+    [InlineData("Argument 1 is not one setting", "", $"--save 60 1 --requirepass {Password}")]
+    [InlineData("Argument 1 is not one setting", "", $"--requirepass {Password} --maxmemory 64mb")]
+    [InlineData("Argument 3 is not one setting", "", "--appendonly", "yes", $"-requirepass={Password}")]
     [InlineData("reads no /etc/redis/redis.conf", "", "redis-server", "/etc/redis/redis.conf")]
     [InlineData("reads no /redis.conf", "", "redis-server", "/redis.conf", "--port", "0")]
     [InlineData("ACL SETUSER", "", "--user", "default", "on", $">{Password}", "~*", "+@all")]
     [InlineData("Set REDIS_PASSWORD", $"REDIS_PASS={Password}")]
     [InlineData("Set REDIS_PASSWORD", $"REDIS_PASWORD={Password}")]
-    [InlineData("Set REDIS_PASSWORD", $"RedisPassword={Password}")]
+    [InlineData("REDIS_PASSWORD is empty", "REDIS_PASSWORD=")]
+    [InlineData("REDIS_PASSWORD_FILE is empty", "REDIS_PASSWORD_FILE=")]
+    [InlineData("Set REDIS_PASSWORD", "ALLOW_EMPTY_PASSWORD=no PROTECTED_MODE=no")]
     [InlineData("Set REDIS_PASSWORD", $"Redis:Password={Password}")]
     [InlineData("Set REDIS_PASSWORD", $"REDIS_HOST_PASSWORD={Password}")]
     [InlineData("Did you mean CLUSTER_SECRET", $"CLUSTER_SECERT={Password}")]
@@ -91,6 +99,8 @@ public sealed class SettingSpellingTests : IDisposable
     [InlineData("Did you mean --WRITE_TIMEOUT_MS?", "", "--WRITE_TIMEOUT=5")]
     [InlineData("not a setting of the node", "", "--READER_PORT=6391")]
     [InlineData("elect their leader", "", "--replicaof", "primary", "6379")]
+    [InlineData("must be one string", "NODES:0=a=http://a")]
+    [InlineData("ASPNETCORE_URLS", "", "--bind", "127.0.0.1")]
     [InlineData("SHARDS", "", "--cluster-enabled", "yes")]
     [InlineData("16 databases", "", "--databases", "32")]
     [InlineData("ALLOW_FLUSH=false", "REDIS_DISABLE_COMMANDS=FLUSHDB,FLUSHALL")]
@@ -101,6 +111,7 @@ public sealed class SettingSpellingTests : IDisposable
     [Theory]
     [InlineData(64 << 20, "", "--maxmemory", "64mb", "--maxmemory-policy", "allkeys-lru")]
     [InlineData(1 << 30, "MAXMEMORY=1Gi MAXMEMORY_POLICY=ALLKEYS_LRU")]
+    [InlineData(1 << 30, "MaxMemory=1Gi maxmemory-policy=allkeys-lru")]
     [InlineData(1 << 30, "REDIS_MAXMEMORY='1gb' REDIS_MAXMEMORY_POLICY=allkeys-lru")]
     public void A_limit_and_its_policy_both_hold(long bytes, string variables, params string[] args)
     {
@@ -166,6 +177,23 @@ public sealed class SettingSpellingTests : IDisposable
         Assert.StartsWith("-NOAUTH", replies[0]);
         Assert.EndsWith(" 67108864", replies[2]);
         await cluster.Log.WaitForAsync("--appendonly, MAX_MEMORY_POLICY (did you mean MAXMEMORY_POLICY?)");
+    }
+
+    [Theory]
+    [InlineData("{ \"ALLOW_FLUSH\": false\n\"ZONE\": \"a\" }", "LineNumber: 1")]
+    [InlineData("{}", "'redis-server' is not a command", $"redis-server --requirepass {Password}")]
+    public async Task A_node_that_cannot_read_its_input_says_why_in_a_line(
+        string appSettings, string cause, params string[] args)
+    {
+        await File.WriteAllTextAsync(Path.Combine(_folder.Path, "appsettings.json"), appSettings, TestRun.Token);
+        string[] command = [Path.Combine(AppContext.BaseDirectory, "KvStore.Node.dll"), .. args];
+        var dotnet = Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet";
+
+        var result = await ChildProcess.RunAsync(dotnet, command, Eventually.Deadline, folder: _folder.Path);
+
+        Assert.Equal(1, result.ExitCode);
+        Assert.Contains(cause, Assert.Single(result.Error.Trim().Split('\n')));
+        Assert.DoesNotContain(Password, result.Error);
     }
 
     private static string ReadError(string variables, params string[] args) =>

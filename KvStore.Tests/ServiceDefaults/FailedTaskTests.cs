@@ -16,8 +16,12 @@ public sealed class FailedTaskTests
     {
         using var folder = new TemporaryFolder();
         using var stopping = new CancellationTokenSource();
-        var args = CreateArguments(
-            Servers.Node, new() { ["DATA_DIR"] = folder.Path, ["REDIS_IDLE_TIMEOUT_SECONDS"] = "3600" });
+        var args = CreateArguments(Servers.Node, new()
+        {
+            ["DATA_DIR"] = folder.Path,
+            ["REDIS_IDLE_TIMEOUT_SECONDS"] = "3600",
+            ["REDIS_PASSWORD"] = "secret",
+        });
 
         await AssertFailsAsync(() => NodeHost.RunAsync(args, new BrokenClock(task), stopping.Token), stopping.Cancel);
     }

@@ -65,8 +65,8 @@ public sealed class Certificates(string? certificateFile, string? keyFile, strin
         {
             settings.AddError(
                 certificateFile is null ? "TLS_CA_CERT_FILE" : "TLS_CERT_FILE",
-                "a readable PEM file (the certificate in TLS_CERT_FILE, its key in TLS_KEY_FILE, and the CAs in "
-                + $"TLS_CA_CERT_FILE). {e.Message}");
+                "a readable PEM file (the certificate in TLS_CERT_FILE, its key without a passphrase in TLS_KEY_FILE, "
+                + $"and the CAs in TLS_CA_CERT_FILE). {e.Message}");
             return null;
         }
     }

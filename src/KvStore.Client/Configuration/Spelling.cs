@@ -33,6 +33,9 @@ public static class Spelling
             part.Length >= MinPartLength && whole.Contains(part, StringComparison.Ordinal);
     }
 
+    /// <summary>Returns whether two names differ at most in case and punctuation.</summary>
+    public static bool HasSameLetters(string name, string candidate) => Simplify(name) == Simplify(candidate);
+
     /// <summary>Counts the letters and digits that are missing, added, wrong or swapped with the next.</summary>
     public static int CountTypos(string name, string candidate)
     {

@@ -27,6 +27,21 @@ public static partial class ForeignVariables
         }
     }
 
+    /// <summary>Gives each setting the value of a key such as <c>AllowFlush</c> or <c>maxmemory-policy</c>.</summary>
+    /// <remarks>A variable in capitals, such as <c>MAX_MEMORY</c>, is more likely to be another program's.</remarks>
+    internal static void AdoptJsonSpellings(IConfiguration configuration)
+    {
+        foreach (var (key, value) in ListUnknown(configuration).Where(pair => JsonKey().IsMatch(pair.Key)).ToList())
+        {
+            var variables = Settings.All.SelectMany(setting => setting.Variables);
+            if (variables.FirstOrDefault(name => Spelling.HasSameLetters(key, name)) is { } variable)
+            {
+                configuration[variable] ??= value;
+                configuration[key] = "";
+            }
+        }
+    }
+
     /// <summary>Records an error for each variable that asks for something that would silently be missing.</summary>
     internal static void Validate(IConfiguration configuration, SettingsReader settings, Servers server)
     {
@@ -44,10 +59,22 @@ public static partial class ForeignVariables
             {
                 settings.AddError($"{name} is not a setting. Did you mean CLUSTER_SECRET or CLUSTER_SECRET_FILE?");
             }
+            else if (name.Split(':') is [var list, "0"] && Settings.Find(list) is not null)
+            {
+                settings.AddError($"{list} is an array, but must be one string, with commas between any items.");
+            }
             else if (server == Servers.Node && FindAdvice(name, value!, settings) is { } advice)
             {
                 settings.AddError($"{name} is not a setting of KvStore, so unset it. {advice}");
             }
+        }
+
+        // The files of a cluster pass an empty password to say that there is none. A single node's do not.
+        var isSingle = server == Servers.Node && settings.GetString("NODE_ID") is null;
+        var empty = Settings.Find("REDIS_PASSWORD")!.Variables.FirstOrDefault(name => configuration[name] is "");
+        if (isSingle && password is null && empty is not null)
+        {
+            settings.AddError($"{empty} is empty. Give it a value, or unset it to run without a password.");
         }
 
         // Kubernetes leaves $(NAME) as it is if there is no such variable, and only a shell expands the other forms.
@@ -78,8 +105,9 @@ public static partial class ForeignVariables
             "TLS_ENABLED" when isOn && settings.GetString("TLS_CERT_FILE") is null => RedisArguments.TlsAdvice,
             "REPLICATION_MODE" when value is not ("master" or "primary") => RedisArguments.ReplicationAdvice,
             "NODES" => RedisArguments.FindAdvice("cluster"),
-            _ when isOn && name.Equals("ALLOW_EMPTY_PASSWORD", StringComparison.OrdinalIgnoreCase)
-                && (settings.GetString("REDIS_PASSWORD") ?? settings.GetString(ProtectedMode.Setting)) is null =>
+            _ when name.Equals("ALLOW_EMPTY_PASSWORD", StringComparison.OrdinalIgnoreCase)
+                && settings.GetString("REDIS_PASSWORD") is null
+                && (!isOn || settings.GetString(ProtectedMode.Setting) is null) =>
                 $"Set REDIS_PASSWORD, or {ProtectedMode.Setting}=false if everyone who can reach the node is trusted.",
             _ => null,
         };
@@ -90,11 +118,14 @@ public static partial class ForeignVariables
 
     private static bool Resembles(string name, string setting) => name.Length >= MinMistypedLength
         && char.ToUpperInvariant(name[0]) == setting[0]
-        && (Spelling.CountTypos(name, setting) <= 1 || Spelling.CountTypos(name, Unit().Replace(setting, "")) == 0);
+        && (Spelling.CountTypos(name, setting) <= 1 || Spelling.HasSameLetters(name, Unit().Replace(setting, "")));
 
     [LoggerMessage(
         109, LogLevel.Warning, "These have no effect on KvStore: {Names}. See docs/reference/settings.md for what has")]
     private static partial void LogIgnored(ILogger logger, string names);
+
+    [GeneratedRegex("^[^:]*[a-z][^:]*$")]
+    private static partial Regex JsonKey();
 
     [GeneratedRegex("^(REDIS|VALKEY)_(?<rest>.+)", RegexOptions.IgnoreCase)]
     private static partial Regex ImageVariable();
@@ -104,7 +135,7 @@ public static partial class ForeignVariables
         RegexOptions.IgnoreCase)]
     private static partial Regex PasswordVariable();
 
-    [GeneratedRegex(@"^\$[{(]?[A-Z_]*(PASS|SECRET|TOKEN)[A-Z_]*[})]?$")]
+    [GeneratedRegex(@"^\$(\{.+\}|\(.+\)|[A-Z_]*(PASS|SECRET|TOKEN|AUTH)[A-Z_]*)$")]
     private static partial Regex Reference();
 
     [GeneratedRegex("_(MS|SECONDS|HOURS|MB)$")]

@@ -31,6 +31,7 @@ internal static partial class RedisArguments
     public static bool IsHarmless(string name, string? value) => name.ToLowerInvariant() switch
     {
         "databases" => ValueParser.ParseInteger(value ?? "") <= DatabaseCount,
+        "bind" => value is "0.0.0.0" or "*", // The image listens on all addresses anyway.
         "cluster-enabled" or "daemonize" => ValueParser.ParseSwitch(value ?? "") == false,
         var other => Tuning().IsMatch(other),
     };
@@ -39,12 +40,12 @@ internal static partial class RedisArguments
     public static string? FindAdvice(string name) => name.ToLowerInvariant().Split('-') switch
     {
         ["replicaof" or "slaveof" or "masterauth" or "masteruser" or "primaryauth" or "primaryuser"]
-            or ["sentinel" or "replica" or "slave" or "repl" or "min", ..] => ReplicationAdvice,
+            or ["sentinel" or "replica" or "slave" or "min", ..] => ReplicationAdvice,
         ["cluster", ..] => "Set SHARD and SHARDS: see docs/how-to/run-shards.md.",
         ["user" or "aclfile"] => UsersAdvice,
         ["rename", "command"] => CommandsAdvice,
         ["tls", ..] => TlsAdvice,
-        ["bind"] => "Remove it: the image listens on all addresses. Elsewhere, set ASPNETCORE_URLS=http://HOST:8000.",
+        ["bind"] => "Set ASPNETCORE_URLS=http://HOST:8000. The Redis port uses the same host.",
         ["unixsocket" or "unixsocketperm"] => "Remove it, and let the clients connect to REDIS_PORT.",
         ["loadmodule"] => "Remove it: KvStore loads no modules.",
         ["include"] => "Write the lines that matter as arguments, as in --maxmemory 64mb.",
@@ -59,6 +60,6 @@ internal static partial class RedisArguments
         + "|stop-writes-on-bgsave-error|loglevel|logfile|pidfile|supervised|always-show-logo|ignore-warnings|hz"
         + "|dynamic-hz|io-threads.*|tcp-backlog|maxclients|maxmemory-samples|lfu-.+|lazyfree-.+|active.+|.+-max-(list"
         + "pack|ziplist|intset)-.+|list-compress-depth|client-output-buffer-limit|latency-.+|lua-time-limit"
-        + "|busy-reply-threshold)$")]
+        + "|busy-reply-threshold|repl-.+)$")]
     private static partial Regex Tuning();
 }

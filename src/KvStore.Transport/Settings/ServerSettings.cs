@@ -9,6 +9,7 @@ public static class ServerSettings
     /// <param name="configuration">Receives the normal spellings, because the telemetry reads it directly.</param>
     public static SettingsReader Open(IConfiguration configuration, Servers server)
     {
+        ForeignVariables.AdoptJsonSpellings(configuration);
         var settings = new SettingsReader(name => configuration[name]);
         foreach (var setting in Settings.All.Where(setting => setting.ReadBy.HasFlag(server)))
         {

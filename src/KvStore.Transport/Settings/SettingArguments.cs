@@ -14,7 +14,7 @@ public static partial class SettingArguments
 
     /// <summary>Returns whether a first argument is the command of an image that KvStore's stands in for.</summary>
     public static bool IsRedisServer(string argument) =>
-        Path.GetFileName(argument) is "redis-server" or "valkey-server";
+        Path.GetFileName(argument) is "redis-server" or "valkey-server" or "redis-stack-server";
 
     /// <summary>Returns the arguments for the host's builder.</summary>
     /// <exception cref="SettingsException">An argument is unknown, has no value, or cannot be honored.</exception>
@@ -33,20 +33,20 @@ public static partial class SettingArguments
                 errors.Add(args[i].EndsWith(".conf", StringComparison.Ordinal)
                     ? $"KvStore reads no {args[i]}. Write the lines that matter as arguments, as in --requirepass "
                         + "PASSWORD --maxmemory 64mb."
-                    : $"Argument {i + 1} belongs to no setting. Write --NAME=value, in quotes if it has spaces.");
+                    : $"Argument {i + 1} is not one setting. Write each as its own --NAME=value.");
                 continue;
             }
 
             var name = match.Groups["name"].Value;
-            var value = match.Groups["value"].Success ? match.Groups["value"].Value : TakeWord(orWithName: true);
+            var value = match.Groups["value"].Success ? match.Groups["value"].Value : TakeWord(_ => true);
             if (FindKey(name) is not { } key)
             {
-                while (TakeWord(orWithName: false) is not null)
+                var isHarmless = RedisArguments.IsHarmless(name, value);
+                while (TakeWord(word => !isHarmless || FurtherValue().IsMatch(word)) is not null)
                 {
                     // Redis takes several values for some names, as in --save 60 1.
                 }
 
-                var isHarmless = RedisArguments.IsHarmless(name, value);
                 (isHarmless ? ignored : errors).Add(isHarmless ? $"--{name}" : DescribeUnknown(name, server));
             }
             else if (Settings.Find(key) is { } setting && !setting.ReadBy.HasFlag(server))
@@ -62,9 +62,8 @@ public static partial class SettingArguments
                 translated.Add($"--{key}={value}");
             }
 
-            string? TakeWord(bool orWithName) => i + 1 < args.Length
-                && !args[i + 1].StartsWith("--", StringComparison.Ordinal)
-                && (orWithName || !args[i + 1].Contains('='))
+            string? TakeWord(Predicate<string> isValue) =>
+                i + 1 < args.Length && !args[i + 1].StartsWith("--", StringComparison.Ordinal) && isValue(args[i + 1])
                     ? args[++i]
                     : null;
         }
@@ -96,14 +95,24 @@ public static partial class SettingArguments
             .Append("urls");
         return RedisArguments.FindAdvice(name) is { } advice ? $"KvStore has no --{name}. {advice}"
             : Spelling.FindNearest(name, names) is { } nearest ? $"--{name} is not a setting. Did you mean --{nearest}?"
-            : $"--{name} is not a setting. They are listed in docs/reference/settings.md.";
+            : $"--{name} is not a setting. Remove it, or find its equivalent in docs/reference/settings.md.";
     }
 
-    // As for the host, a name needs no prefix before =. As for Redis, a name and its value can be one argument.
+    // As for the host, a name needs no prefix before =. As for Redis, a name, a space and its value can be one
+    // argument. Words beyond those are refused, because they may be another setting.
     [GeneratedRegex(
-        @"^(?!/[^= ]*\.conf$)((--|/)(?<name>\w[\w.:-]*)([= ](?<value>.*))?|(?<name>\w[\w.:-]*)=(?<value>.*))$",
-        RegexOptions.Singleline)]
+        """
+        ^(?!/[^= ]*\.conf$)
+        (   (--|/)? (?<name>\w[\w.:-]*) = (?<value>.*)
+          | (--|/) (?<name>\w[\w.:-]*)
+          | -- (?<name>[\w-]+) [ ] ("(?<value>[^"]*)" | '(?<value>[^']*)' | (?<value>\S*([ ]\d+)*))
+        )$
+        """,
+        RegexOptions.Singleline | RegexOptions.IgnorePatternWhitespace)]
     private static partial Regex Argument();
+
+    [GeneratedRegex(@"^(\d+[kmg]?b?|[-:*]+)$")]
+    private static partial Regex FurtherValue();
 
     [GeneratedRegex("^(ASPNETCORE|DOTNET)_", RegexOptions.IgnoreCase)]
     private static partial Regex HostPrefix();

@@ -70,6 +70,8 @@ public sealed class PayloadTests
     [Theory]
     [InlineData("Redis 8.8: array", "Unsupported data type: array")]
     [InlineData("Redis 8.8: vector set", "Unsupported data type: module type vectorset")]
+    [InlineData(
+        "Redis 8.10: string with required metadata", "Unsupported data type: key with the module metadata KMT2")]
     public void The_error_for_an_unsupported_type_names_the_type(string name, string error)
     {
         var payload = SamplePayload.All.Single(payload => payload.Name == name);

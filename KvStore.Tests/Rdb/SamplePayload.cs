@@ -3,7 +3,7 @@ using KvStore.Tests.Redis;
 namespace KvStore.Tests.Rdb;
 
 /// <summary>
-/// A <c>DUMP</c> payload captured from a real server. The samples cover every RDB encoding from Redis 2.4 to 8.8 and
+/// A <c>DUMP</c> payload captured from a real server. The samples cover every RDB encoding from Redis 2.4 to 8.10 and
 /// Valkey 9.1. Each line of payloads.txt has the form <c>name | hex payload | command → reply</c>.
 /// </summary>
 /// <param name="Name">The server and the kind of value.</param>

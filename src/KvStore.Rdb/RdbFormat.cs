@@ -8,6 +8,9 @@ namespace KvStore.Rdb;
 /// </summary>
 public sealed class RdbFormat
 {
+    /// <summary>Where the versions of Valkey's own format start.</summary>
+    internal const ushort FirstValkeyVersion = 80;
+
     private readonly RdbFeatures _features;
 
     private RdbFormat(string name, string servers, ushort version, RdbFeatures features)
@@ -39,8 +42,8 @@ public sealed class RdbFormat
 
     internal ushort Version { get; }
 
-    /// <summary>Whether the format is Valkey's own, whose versions start at 80.</summary>
-    internal bool IsValkey => Version >= 80;
+    /// <summary>Whether the format is Valkey's own.</summary>
+    internal bool IsValkey => Version >= FirstValkeyVersion;
 
     /// <summary>The nine characters with which a file starts.</summary>
     internal string Magic => IsValkey ? $"VALKEY{Version:D3}" : $"REDIS{Version:D4}";

@@ -79,18 +79,24 @@ public sealed record RdbKey(
     /// <summary>Reads a key's name and value from an RDB file.</summary>
     /// <param name="type">The <see cref="RdbType"/>, which has already been read.</param>
     /// <param name="version">The file's RDB version.</param>
+    /// <param name="templates">Those that the file has listed.</param>
     /// <exception cref="RdbException">The end of the value, and so the next key, cannot be found.</exception>
-    internal static RdbKey Read(byte type, RdbReader input, ushort version, long expiresAtMs)
+    internal static RdbKey Read(
+        byte type, RdbReader input, ushort version, long expiresAtMs, HashTemplates? templates = null)
     {
         var name = input.ReadString();
         input.BeginCapture();
         try
         {
-            var value = RdbValue.Read(type, input);
+            var value = RdbValue.Read(type, input, templates);
             var payload = input.EndCapture(MaxPayloadBytes) is { } captured
                 ? (ReadOnlyMemory<byte>?)RdbPayload.Wrap(type, captured.Span, version)
                 : null;
-            return new RdbKey(name, payload, value, expiresAtMs);
+
+            // The ID of a template means nothing outside its file.
+            return type is RdbType.TemplateHashById or RdbType.TemplateHashListPackById
+                ? FromValue(name, value, expiresAtMs) with { Value = value }
+                : new RdbKey(name, payload, value, expiresAtMs);
         }
         catch (RdbException e)
         {

@@ -5,7 +5,9 @@ internal static class RdbModule
 {
     // A module type's 64-bit ID is its name (nine characters of six bits each) followed by a 10-bit version.
     private const string NameAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    private const string MetadataAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-";
     private const int NameLength = 9;
+    private const int VersionBits = 10;
     private const int BitsPerCharacter = 6;
 
     private const ulong EndOpcode = 0;
@@ -20,6 +22,29 @@ internal static class RdbModule
     public static string Skip(RdbReader input)
     {
         var typeId = input.ReadLength();
+        SkipItems(input);
+        return DecodeName(typeId >> VersionBits, NameLength, NameAlphabet);
+    }
+
+    /// <summary>Consumes the metadata that modules have attached to a key, after its opcode.</summary>
+    /// <returns>The name of each class of metadata, and whether a server without its module may drop it.</returns>
+    public static List<(string Name, bool IsOptional)> SkipKeyMetadata(RdbReader input) =>
+        [.. input.ReadElements(SkipMetadataClass)];
+
+    // A class's 32-bit ID is its name (four characters), a 5-bit version and three flags.
+    private static (string Name, bool IsOptional) SkipMetadataClass(RdbReader input)
+    {
+        var classId = (uint)input.ReadInteger(sizeof(int));
+        SkipItems(input);
+        return (DecodeName(classId >> 8, length: 4, MetadataAlphabet), IsOptional: (classId & 1) != 0);
+    }
+
+    private static string DecodeName(ulong bits, int length, string alphabet) => string.Concat(
+        Enumerable.Range(1, length)
+            .Select(i => alphabet[(int)(bits >> ((length - i) * BitsPerCharacter)) & (alphabet.Length - 1)]));
+
+    private static void SkipItems(RdbReader input)
+    {
         for (var opcode = input.ReadLength(); opcode != EndOpcode; opcode = input.ReadLength())
         {
             switch (opcode)
@@ -40,8 +65,5 @@ internal static class RdbModule
                     throw new RdbException();
             }
         }
-
-        return string.Concat(Enumerable.Range(1, NameLength)
-            .Select(i => NameAlphabet[(int)(typeId >> (64 - (i * BitsPerCharacter))) & (NameAlphabet.Length - 1)]));
     }
 }

@@ -37,7 +37,19 @@ public static class RdbPayload
     public static RdbValue Read(ReadOnlyMemory<byte> payload, long maxBytes, Transaction? txn = null)
     {
         RdbException.ThrowIf(payload.Length <= FooterBytes);
-        return RdbValue.Read(payload.Span[0], new RdbReader(payload[1..^FooterBytes], maxBytes) { Transaction = txn });
+        var input = new RdbReader(payload[..^FooterBytes], maxBytes) { Transaction = txn };
+        var type = input.ReadByte();
+        if (type == RdbOpcode.KeyMetadata)
+        {
+            if (RdbModule.SkipKeyMetadata(input).Find(metadata => !metadata.IsOptional).Name is { } name)
+            {
+                throw new UnsupportedRdbTypeException($"key with the module metadata {name}");
+            }
+
+            type = input.ReadByte();
+        }
+
+        return RdbValue.Read(type, input);
     }
 
     /// <summary>Returns the RDB version in a payload's footer.</summary>

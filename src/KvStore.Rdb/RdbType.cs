@@ -24,13 +24,21 @@ internal static class RdbType
     public const byte SetListPack = 20;
     public const byte Stream3 = 21;
     public const byte ValkeyHashWithExpiry = 22;
+    public const byte ValkeyPathHash = 23;
     public const byte HashWithExpiry = 24;
     public const byte HashListPackWithExpiry = 25;
     public const byte Stream4 = 26;
     public const byte Stream5 = 27;
     public const byte Array = 28;
+    public const byte TemplateHashListPack = 29;
+    public const byte TemplateHashListPackById = 30;
+    public const byte TemplateHash = 31;
+    public const byte TemplateHashById = 32;
+    public const byte Bitmap = 33;
+    public const byte SetListPackWithExpiry = 34;
+    public const byte SetWithExpiry = 35;
 
     /// <summary>Returns whether an encoding packs a whole collection into one string.</summary>
     public static bool IsPacked(byte type) => type is HashZipMap or ListZipList or SetIntSet or SortedSetZipList
-        or HashZipList or HashListPack or SortedSetListPack or SetListPack;
+        or HashZipList or HashListPack or SortedSetListPack or SetListPack or TemplateHashListPackById;
 }

@@ -26,10 +26,11 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
 
     /// <summary>Parses a value in any encoding of Redis 2.4 or later, or of Valkey.</summary>
     /// <param name="type">The <see cref="RdbType"/>, which has already been read.</param>
+    /// <param name="templates">Those of the file; null for a payload.</param>
     /// <exception cref="UnsupportedRdbTypeException">The value was skipped because its type is unsupported.</exception>
     /// <exception cref="InvalidRdbValueException">The value was skipped because it is invalid or empty.</exception>
     /// <exception cref="RdbException">The value is malformed, too large, or in an unknown encoding.</exception>
-    internal static RdbValue Read(byte type, RdbReader input) => type switch
+    internal static RdbValue Read(byte type, RdbReader input, HashTemplates? templates = null) => type switch
     {
         RdbType.String => new(DataType.String, [new(input.ReadString())]),
 
@@ -49,6 +50,10 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
         RdbType.ValkeyHashWithExpiry => Create(DataType.Hash, input.ReadElements(ReadValkeyField)),
         RdbType.HashWithExpiry => Create(DataType.Hash, ReadFieldsWithExpiry(input)),
         RdbType.HashListPackWithExpiry => Create(DataType.Hash, ReadListPackFieldsWithExpiry(input)),
+        RdbType.TemplateHash or RdbType.TemplateHashListPack =>
+            Create(DataType.Hash, HashTemplates.ReadHash(input, type == RdbType.TemplateHashListPack)),
+        RdbType.TemplateHashById or RdbType.TemplateHashListPackById when templates is not null =>
+            Create(DataType.Hash, templates.ReadHashById(input, type == RdbType.TemplateHashListPackById)),
 
         RdbType.SortedSet => Create(DataType.SortedSet, input.ReadElements(ReadMemberWithTextScore)),
         RdbType.SortedSetWithBinaryScores => Create(DataType.SortedSet, input.ReadElements(ReadMemberWithBinaryScore)),
@@ -61,9 +66,7 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
         RdbType.Stream4 => ReadStream(input, version: 4),
         RdbType.Stream5 => ReadStream(input, version: 5),
 
-        RdbType.Module => throw new UnsupportedRdbTypeException($"module type {RdbModule.Skip(input)}"),
-        RdbType.Array => throw SkipArray(input),
-        _ => throw new RdbException($"Unknown RDB type {type}"),
+        _ => throw new UnsupportedRdbTypeException(UnsupportedValues.Skip(type, input)),
     };
 
     internal static bool HasDuplicates(IEnumerable<ReadOnlyMemory<byte>> names) =>
@@ -159,31 +162,4 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
     // Create rejects NaN once the rest of the value has been consumed.
     private static double ParseScore(ReadOnlyMemory<byte> text) =>
         Score.TryParse(text.Span, out var score) ? score : double.NaN;
-
-    // Consumes a Redis 8.8 array and returns the exception that reports it.
-    private static UnsupportedRdbTypeException SkipArray(RdbReader input)
-    {
-        var count = input.ReadLength();
-        var hasInsertIndex = input.ReadLength() > 0;
-        if (hasInsertIndex)
-        {
-            input.ReadLength();
-        }
-
-        for (; count > 0; count--)
-        {
-            input.ReadLength(); // The element's index.
-            var isNumber = input.ReadLength() is 1 or 2;
-            if (isNumber)
-            {
-                input.Read(sizeof(long));
-            }
-            else
-            {
-                input.ReadString();
-            }
-        }
-
-        return new UnsupportedRdbTypeException("array");
-    }
 }

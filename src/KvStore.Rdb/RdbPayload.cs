@@ -19,6 +19,7 @@ public static class RdbPayload
         Crc64ParameterSet.Create(0xAD93D23594C935A9, 0, 0, reflectValues: true);
 
     /// <summary>Returns whether a payload has a footer with the correct checksum. The value is not examined.</summary>
+    /// <remarks>As in Redis, 0 stands for no checksum. Redis sends such payloads to its replicas.</remarks>
     public static bool HasValidChecksum(ReadOnlySpan<byte> payload)
     {
         if (payload.Length < FooterBytes)
@@ -27,7 +28,7 @@ public static class RdbPayload
         }
 
         var expected = BinaryPrimitives.ReadUInt64LittleEndian(payload[^sizeof(ulong)..]);
-        return Crc64.HashToUInt64(Checksum, payload[..^sizeof(ulong)]) == expected;
+        return expected == 0 || Crc64.HashToUInt64(Checksum, payload[..^sizeof(ulong)]) == expected;
     }
 
     /// <summary>Parses the value in a payload. The checksum is not verified.</summary>

@@ -67,6 +67,11 @@ internal sealed class AclSelector
             case "resetchannels":
                 _channels.Clear();
                 return null;
+            case "alldbs": // Valkey lists it for a user that may use every database, as all users here may.
+                return null;
+            case "resetdbs" or ['d', 'b', '=', ..]:
+                return "A user cannot be limited to some databases. To confine it to database 0, use -select -move "
+                    + "-copy -swapdb -flushall";
             case "allkeys":
                 return _keys.Add("*");
             case "allchannels":

@@ -126,7 +126,15 @@ public sealed class ShardToolTests : IAsyncLifetime
         var outOf = await KvStoreCli.RunAsync(["import", _second.RedisAddress, "--to", copy.RedisAddress, "--once"]);
 
         Assert.Matches(@"(?s)only in the target.*\{a\}extra.*Keys verified: 201\.", into.AssertSuccess().Output);
-        Assert.StartsWith("The target has all of the source's data. Keys verified: 202.", outOf.AssertSuccess().Output);
+        Assert.Matches(
+            @"^Skipped:\s+the ACL users blind; .*\s+The target has all .* other data\. Keys verified: 202\.",
+            outOf.AssertSuccess().Output);
+
+        await source.Primary.ExecuteAsync("ACL SETUSER shop on >pw ~* +@all");
+        (await KvStoreCli.RunAsync("import", source.RedisAddress, "--users", "--to", _first.RedisAddress))
+            .AssertSuccess();
+        Assert.Equal("+OK", await _first.Primary.ExecuteAsync("AUTH shop pw"));
+        Assert.Equal("+OK", await _second.Primary.ExecuteAsync("AUTH shop pw"));
     }
 
     [Fact]

@@ -42,13 +42,18 @@ internal abstract class LeafCommand : CliCommand
     }
 
     /// <summary>Adds a positional argument that does not swallow a mistyped option as its value.</summary>
-    protected void AddPositional(Argument argument)
+    /// <param name="readsStandardInput">Whether the argument can be <c>-</c>.</param>
+    protected void AddPositional(Argument argument, bool readsStandardInput = false)
     {
         argument.Validators.Add(result =>
         {
-            if (result.Tokens.FirstOrDefault(token => token.Value is ['-', ..]) is { Value: var option })
+            if (result.Tokens.FirstOrDefault(token => token.Value is ['-', _, ..]) is { Value: var option })
             {
-                result.AddError($"Unrecognized option '{option}'.");
+                result.AddError($"Unrecognized option '{option}'.{SuggestFor(option)}");
+            }
+            else if (!readsStandardInput && result.Tokens.Any(token => token.Value == InputFile.StandardInput))
+            {
+                result.AddError($"<{argument.Name}> cannot be '-' for standard input or output. Give it a name.");
             }
         });
         Arguments.Add(argument);

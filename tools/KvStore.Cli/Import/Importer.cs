@@ -13,6 +13,9 @@ internal sealed class Importer(
     ImportTarget target, DatabaseMap databases, CliContext context, CancellationToken cancellationToken)
     : IDisposable
 {
+    // What `redis-cli --rdb -` leaves after the file: the marker that ends a diskless transfer.
+    private const int EndMarkerBytes = 40;
+
     private readonly KeyCopier _copier = new(target, databases, context, cancellationToken);
 
     /// <summary>The source, if it is one master of a cluster. Other importers copy the others meanwhile.</summary>
@@ -25,12 +28,18 @@ internal sealed class Importer(
     {
         target.CheckConnection();
         databases.CheckTarget();
-        using var stream = File.OpenRead(path);
-        var firstPass = new RdbFile(new RdbReader(stream));
+        using var stream = InputFile.Open(path, context);
+        var input = new RdbReader(stream);
+        var firstPass = new RdbFile(input);
         var sizes = new SortedDictionary<int, long>();
         _copier.Copy(Count(firstPass.ReadKeys(), sizes), () => firstPass.EstimatedKeyCount);
         _copier.ReportMissing(_copier.LoadFunctionLibraries(firstPass.Functions).Errors);
         _copier.ReportOmittedDatabases(sizes);
+        ReportSkipped(firstPass.Omitted);
+        if (stream.Length - input.Position is > EndMarkerBytes and var restBytes)
+        {
+            _copier.ReportMissing($"the {restBytes} bytes after the end of the RDB file; import one file at a time");
+        }
 
         stream.Position = 0;
         var keyCount = CountCopied(sizes);
@@ -55,11 +64,13 @@ internal sealed class Importer(
             context.Error.WriteLine($"Not importing {omitted}.");
         }
 
+        ReportSkipped(ServerConfiguration.DescribeUncopied(source, target, cancellationToken));
         var keyCount = CountCopied(sizes);
         using var replication = TryStartReplication(source);
         _copier.Copy(replication?.Snapshot.ReadKeys() ?? Scan(source, sizes), () => keyCount);
         if (replication is not null)
         {
+            ReportSkipped(replication.Snapshot.Omitted);
             var streamDatabase = replication.Snapshot.StreamDatabase;
             replication.StartForwarding(new WriteForwarder(target, databases, streamDatabase, cancellationToken)
             {
@@ -80,7 +91,7 @@ internal sealed class Importer(
         // A scan has no point in time. It proves the copy only if nothing was written while it ran.
         if (writeMark is null)
         {
-            _copier.ReportSkipped(new ReportItem(Database: null, "the check for writes, which INFO does not count"));
+            ReportSkipped(["the check for writes, which INFO does not count"]);
         }
         else if (ReadWriteMark(source, stream) != writeMark)
         {
@@ -128,6 +139,9 @@ internal sealed class Importer(
         client.Select(keys[0].Database);
         return KeyReader.Read(client, [.. keys.Select(key => key.Name)]);
     }
+
+    private void ReportSkipped(IEnumerable<string> reasons) =>
+        _copier.ReportSkipped(reasons.Select(reason => new ReportItem(Database: null, reason)));
 
     // Returns the target's errors.
     private List<string> CopyFunctions(RedisEndpoint source)

@@ -11,6 +11,9 @@ internal sealed record RedisEndpoint(Uri Address, Certificates? Certificates)
 {
     public const string TlsScheme = "rediss";
 
+    /// <summary>What is easy to get wrong in an address, for an error message.</summary>
+    public const string AddressHint = "It takes no ?options, and special characters in a password are percent-encoded.";
+
     private const string PlainScheme = "redis";
     private const int DefaultPort = 6379;
 
@@ -31,8 +34,13 @@ internal sealed record RedisEndpoint(Uri Address, Certificates? Certificates)
     public static Uri? ParseAddress(string text)
     {
         var url = text.Contains("://", StringComparison.Ordinal) ? text : $"{PlainScheme}://{text}";
+        if (url.StartsWith("valkey", StringComparison.OrdinalIgnoreCase))
+        {
+            url = PlainScheme + url["valkey".Length..];
+        }
+
         var isValid = Uri.TryCreate(url, UriKind.Absolute, out var address)
-            && address is { Scheme: PlainScheme or TlsScheme, Host.Length: > 0 }
+            && address is { Scheme: PlainScheme or TlsScheme, Host.Length: > 0, Query: "", Fragment: "" }
             && (address.AbsolutePath is "" or "/" || ParseDatabase(address) is not null);
         return isValid ? address : null;
     }
@@ -49,7 +57,9 @@ internal sealed record RedisEndpoint(Uri Address, Certificates? Certificates)
     {
         if (result.Tokens is [var token] && ParseAddress(token.Value) is null)
         {
-            result.AddError("--to must be a Redis address such as localhost:6380 or rediss://:password@host:6379[/0].");
+            result.AddError(
+                "--to must be a Redis address such as localhost:6380 or rediss://:password@host:6379[/0]. "
+                + AddressHint);
         }
     }
 

@@ -1,3 +1,5 @@
+using KvStore.Cli.Infrastructure;
+
 namespace KvStore.Cli.Import;
 
 /// <summary>Drains a stream as fast as data arrives, and buffers the unread part in a temporary file.</summary>
@@ -11,7 +13,7 @@ internal sealed class Spool : IDisposable
 
     private readonly Lock _lock = new();
     private readonly SemaphoreSlim _stateChanged = new(0);
-    private readonly FileStream _file = CreateTemporaryFile();
+    private readonly FileStream _file = TemporaryFile.Create(Path.GetTempPath());
 
     private long _readOffset;
     private long _writeOffset;
@@ -52,21 +54,6 @@ internal sealed class Spool : IDisposable
     }
 
     public void Dispose() => _file.Dispose();
-
-    private static FileStream CreateTemporaryFile()
-    {
-        var path = Path.Combine(Path.GetTempPath(), Path.GetRandomFileName());
-        var file = new FileStream(
-            path, FileMode.CreateNew, FileAccess.ReadWrite, FileShare.None, bufferSize: 1, FileOptions.DeleteOnClose);
-
-        // On Unix, DeleteOnClose has no effect if the process is killed, which would leave the source's data on disk.
-        if (!OperatingSystem.IsWindows())
-        {
-            File.Delete(path);
-        }
-
-        return file;
-    }
 
     private int ReadSpooled(Span<byte> buffer)
     {

@@ -32,6 +32,9 @@ internal sealed class CliContext(Func<string, string?> environment, TextWriter o
 
     public TextWriter Error => error;
 
+    /// <summary>Opens standard input.</summary>
+    public Func<Stream> OpenInput { get; init; } = Console.OpenStandardInput;
+
     /// <summary>Whether <see cref="Error"/> is a terminal, on which a progress bar can be redrawn in place.</summary>
     public bool IsErrorTerminal { get; init; }
 

@@ -81,9 +81,12 @@ internal static class ReplicaServices
     }
 
     /// <summary>Opens the store and starts the loop. Call it before any other service is resolved.</summary>
-    /// <exception cref="StorageException">The store is locked or too new, or belongs to another node.</exception>
+    /// <exception cref="StorageException">
+    /// The store is locked or too new, or belongs to another node, or the directory has Redis's files instead.
+    /// </exception>
     public static void StartReplica(this IServiceProvider provider)
     {
+        RedisFiles.ThrowIfPresent(provider.GetRequiredService<NodeOptions>());
         _ = provider.GetRequiredService<NodeStore>();
         provider.GetRequiredService<Watchdog>().Start();
         provider.GetRequiredService<LoopThread>().Start();

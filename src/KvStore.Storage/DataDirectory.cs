@@ -15,6 +15,8 @@ public sealed class DataDirectory(
     /// <summary>The folder with the database that was last set aside.</summary>
     public const string SetAsideName = "damaged";
 
+    private const string MarkerName = "rebuilding";
+
     // Opening persists the memtables, which hold about one write buffer, and the next writes need room too.
     private const long MinRoomBytes = 16 << 20;
 
@@ -26,7 +28,7 @@ public sealed class DataDirectory(
 
     private readonly string _databasePath = Path.Combine(path, DatabaseName);
     private readonly string _setAsidePath = Path.Combine(path, SetAsideName);
-    private readonly string _markerPath = Path.Combine(path, "rebuilding");
+    private readonly string _markerPath = Path.Combine(path, MarkerName);
     private Task _storeClosed = Task.CompletedTask;
 
     /// <summary>How long <see cref="Open"/> waits for another process to close the database.</summary>
@@ -40,6 +42,10 @@ public sealed class DataDirectory(
     public bool IsRebuilding => File.Exists(_markerPath);
 
     private long AvailableBytes => new DriveInfo(Path.GetFullPath(path)).AvailableFreeSpace;
+
+    /// <summary>Returns whether a directory has a database, or is about to rebuild one that was set aside.</summary>
+    public static bool HasHadStore(string directory) =>
+        Directory.Exists(Path.Combine(directory, DatabaseName)) || File.Exists(Path.Combine(directory, MarkerName));
 
     /// <inheritdoc/>
     public NodeStore Open(bool isDamaged)

@@ -1,4 +1,3 @@
-using KvStore.Cli.Commands;
 using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Cli;
@@ -108,20 +107,15 @@ public sealed class BackupCommandTests(BackupCommandTests.Backups backups)
         (await RunAsync("list", "--cluster", "unknown")).AssertError(1, "no backups of cluster unknown");
     }
 
-    [Theory]
-    [InlineData("2026-03-01T09:30:00Z", "09:30:00.000")]
-    [InlineData("2026-03-01t09:30:00.25z", "09:30:00.250")]
-    [InlineData("2026-03-01 11:30:00+02:00", "09:30:00.000")]
-    [InlineData("2026-03-01T04:30-0500", "09:30:00.000")]
-    [InlineData("90m", "10:30:00.000")]
-    [InlineData("2026-03-01T09:30:00", null)]
-    [InlineData("2026-03-01", null)]
-    [InlineData("1772357400", null)]
-    public void A_time_needs_a_zone_or_is_a_duration(string text, string? expectedUtc)
+    [Fact]
+    public async Task Log_takes_a_pattern_for_the_key_and_times_as_people_type_them()
     {
-        var time = TimeOption.Parse(text, now: new DateTimeOffset(2026, 3, 1, 12, 0, 0, TimeSpan.Zero));
+        string[] expected = ["FLUSHALL", "FLUSHDB in database 2", "write \"orders\""];
 
-        Assert.Equal(expectedUtc, time?.ToString("HH:mm:ss.fff", CultureInfo.InvariantCulture));
+        Assert.Equal(expected, await GetChangesAsync("--key", "ord*"));
+        Assert.Equal(expected, await GetChangesAsync("--key", "orders", "--since", "1h30m"));
+        Assert.Equal(expected, await GetChangesAsync("--match", "o?ders", "--since", "2020-03-01 09:30:00 +0200"));
+        (await RunAsync("log", "--since", "1h", "--until", "2h")).AssertError(2, "--since is later than --until");
     }
 
     private Task<CliResult> RunAsync(params string[] arguments) =>

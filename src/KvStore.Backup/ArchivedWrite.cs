@@ -23,9 +23,12 @@ public sealed record ArchivedWrite(long Index, DateTimeOffset Time, bool IsFlush
         Databases = entry.AffectsUnlistedKeys ? entry.GetReplacedDatabases() : [],
     };
 
-    /// <summary>Whether an entry writes a client's key. Of a large write, only the first key is known.</summary>
-    internal static bool HasKey(Entry entry, ReadOnlyMemory<byte> key) =>
-        GetStoredKeys(entry).Any(stored => StoredKey.Decode(stored).Span.SequenceEqual(key.Span));
+    /// <summary>Whether an entry writes a client's key that equals a pattern, or matches it.</summary>
+    /// <remarks>Of a large write, only the first key is known.</remarks>
+    internal static bool HasKey(Entry entry, ReadOnlyMemory<byte> pattern) =>
+        GetStoredKeys(entry).Select(stored => StoredKey.Decode(stored)).Any(key =>
+            key.Span.SequenceEqual(pattern.Span)
+            || Glob.IsMatch(pattern.Span, key.Span, new MatchBudget(long.MaxValue)));
 
     private static IEnumerable<ReadOnlyMemory<byte>> GetStoredKeys(Entry entry) => entry.Fragment switch
     {

@@ -9,7 +9,10 @@ public sealed class LogSearch(IBackupTarget target)
     /// <summary>Whether only entries that flush or swap databases match.</summary>
     public bool OnlyFlushes { get; init; }
 
-    /// <summary>If not null, only flushes and the writes to this key, in any database, match.</summary>
+    /// <summary>
+    /// If not null, only flushes match, and the writes in any database to this key or to those that match it as a
+    /// pattern of <c>KEYS</c>.
+    /// </summary>
     public byte[]? Key { get; init; }
 
     /// <summary>The inclusive lower bound of the time, in Unix milliseconds.</summary>

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using KvStore.Backup;
 using KvStore.Cli.Infrastructure;
+using KvStore.Client;
 using KvStore.Storage;
 
 namespace KvStore.Cli.Commands;
@@ -15,9 +16,10 @@ internal sealed class BackupLogCommand : BackupCommand
         Description = "Show only FLUSHALL, FLUSHDB and SWAPDB.",
     };
 
-    private readonly Option<string> _key = new("--key")
+    private readonly Option<string> _key = new("--key", "--match")
     {
-        Description = "Show only writes to this key, in any database, and the flushes that may have deleted it.",
+        Description = "Show only writes to this key, or to the keys that match it as a pattern of KEYS, in any "
+            + "database, and the flushes that may have deleted them.",
         HelpName = "key",
     };
 
@@ -36,7 +38,7 @@ internal sealed class BackupLogCommand : BackupCommand
 
             Examples:
               kvstore backup log --flushes --limit 1
-              kvstore backup log --key orders --since 2h
+              kvstore backup log --key 'orders:*' --since 1h30m
               kvstore backup log --until 2026-03-01T09:30:00Z
             """;
         ExitCodes[ExitCode.Success] = "The log was read.";
@@ -46,6 +48,11 @@ internal sealed class BackupLogCommand : BackupCommand
 
     protected override async Task<ExitCode> ExecuteAsync(IBackupTarget target, CancellationToken cancellationToken)
     {
+        if (Parsed.GetValue(_since) > Parsed.GetValue(_until))
+        {
+            throw new SettingsException(["--since is later than --until. A duration counts back from now."]);
+        }
+
         var histories = await LoadHistoriesAsync(target, cancellationToken);
         WarnOfOtherClusters(histories);
         var history = histories[^1];

@@ -1,4 +1,5 @@
 using System.Formats.Tar;
+using System.IO.Compression;
 using System.Net;
 using Google.Protobuf;
 using KvStore.Backup;
@@ -261,6 +262,36 @@ public sealed class SnapshotCommandTests : IDisposable
         await File.WriteAllBytesAsync(SnapshotPath, new byte[100], TestRun.Token);
         (await KvStoreCli.RunAsync(restore)).AssertError(1, "is not empty");
         Assert.True(File.Exists(SnapshotPath));
+    }
+
+    [Fact]
+    public async Task What_a_file_system_keeps_on_a_new_volume_neither_prevents_a_restore_nor_is_deleted()
+    {
+        await SaveStoreAsync([1]);
+        var volume = Path.Combine(_folder.Path, "volume");
+        string[] own = [Path.Combine(volume, ".snapshot"), Path.Combine(volume, "lost+found")];
+        Array.ForEach(own, path => Directory.CreateDirectory(path));
+        var invalid = Path.Combine(_folder.Path, "invalid.snap");
+        await File.WriteAllBytesAsync(invalid, new byte[100], TestRun.Token);
+
+        (await KvStoreCli.RunAsync("snapshot", "restore", invalid, "--data", volume)).AssertError(1, "not a snapshot");
+        Assert.Equal(own, Directory.GetFileSystemEntries(volume).Order(StringComparer.Ordinal));
+        (await KvStoreCli.RunAsync("snapshot", "restore", SnapshotPath, "--data", volume)).AssertSuccess();
+    }
+
+    [Fact]
+    public async Task A_compressed_snapshot_is_restored()
+    {
+        await SaveStoreAsync([1]);
+        var path = $"{SnapshotPath}.gz";
+        await using (var compressor = new GZipStream(File.Create(path), CompressionMode.Compress))
+        {
+            await compressor.WriteAsync(await File.ReadAllBytesAsync(SnapshotPath, TestRun.Token), TestRun.Token);
+        }
+
+        var result = await KvStoreCli.RunAsync("snapshot", "restore", path, "--data", $"{DataDirectory}2", "--json");
+
+        Assert.Equal(1, result.AssertSuccess().Json.GetInt64("index"));
     }
 
     private static byte[] CreateRandomBytes(int count)

@@ -79,9 +79,12 @@ public sealed class BackupFile : IBackupTarget
     /// <summary>Opens a snapshot file and lists its objects. Their hashes are checked when they are read.</summary>
     /// <exception cref="BackupException">The file is not a snapshot file, or is incomplete.</exception>
     /// <exception cref="IOException">The file cannot be read.</exception>
-    public static BackupFile Open(string path)
+    public static BackupFile Open(string path) => Open(path, File.OpenRead(path));
+
+    /// <summary>Lists the objects of a snapshot file that is open, and takes over the duty to close it.</summary>
+    /// <inheritdoc cref="Open(string)" path="/exception"/>
+    public static BackupFile Open(string path, FileStream file)
     {
-        var file = File.OpenRead(path);
         try
         {
             var isArchive = Read(file, offset: 0, Magic.Length).AsSpan().SequenceEqual(Magic);
@@ -99,7 +102,8 @@ public sealed class BackupFile : IBackupTarget
             {
                 throw new BackupException(
                     $"{path} is not a snapshot, or is truncated or corrupt. Use another one. If a build before commit "
-                    + "e7e60940 has saved it, see docs/how-to/upgrade.md#older-builds.");
+                    + "e7e60940 has saved it, see docs/how-to/upgrade.md#older-builds. For an RDB file, use kvstore "
+                    + "import.");
             }
 
             throw;

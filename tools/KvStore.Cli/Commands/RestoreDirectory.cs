@@ -10,6 +10,10 @@ internal static class RestoreDirectory
     public const string NextStep =
         "Start the first node in NODES on this directory, and every other node on an empty one.";
 
+    // What file systems and file managers put on a new volume, apart from names that start with a dot.
+    private static readonly string[] VolumeEntries =
+        ["lost+found", "System Volume Information", "$RECYCLE.BIN", "desktop.ini", "Thumbs.db", "@eaDir", "#recycle"];
+
     /// <summary>Says what only the operator can do for shards that are replaced.</summary>
     public static string DescribeFencing(string shards) =>
         $"The old nodes of {shards} must stay stopped. If they start, and reach no shard that knows of this change, "
@@ -24,6 +28,7 @@ internal static class RestoreDirectory
     {
         Description = "The DATA_DIR to create. It must be empty or not exist.",
         HelpName = "dir",
+        CustomParser = ValueOption.ParsePath,
         Required = true,
     };
 
@@ -41,9 +46,10 @@ internal static class RestoreDirectory
     {
         var directory = new DirectoryInfo(path);
         var existed = directory.Exists;
-        if (existed && directory.EnumerateFileSystemInfos().Any())
+        if (existed && GetContents(directory) is [var entry, ..])
         {
-            throw new CliException($"{directory} is not empty. Restore into a new or empty directory.");
+            throw new CliException(
+                $"{directory} is not empty: it has {entry.Name}. Restore into a new or empty directory.");
         }
 
         DurableFile.CreateDirectory(path);
@@ -64,14 +70,17 @@ internal static class RestoreDirectory
         }
     }
 
+    private static FileSystemInfo[] GetContents(DirectoryInfo directory) => Array.FindAll(
+        directory.GetFileSystemInfos(), entry => entry.Name is not ['.', ..] && !VolumeEntries.Contains(entry.Name));
+
     private static void Clear(DirectoryInfo directory)
     {
-        foreach (var subdirectory in directory.GetDirectories())
+        foreach (var subdirectory in GetContents(directory).OfType<DirectoryInfo>())
         {
             subdirectory.Delete(recursive: true);
         }
 
-        foreach (var file in directory.GetFiles())
+        foreach (var file in GetContents(directory).OfType<FileInfo>())
         {
             file.Delete();
         }

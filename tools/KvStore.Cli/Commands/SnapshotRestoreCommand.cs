@@ -8,7 +8,12 @@ namespace KvStore.Cli.Commands;
 internal sealed class SnapshotRestoreCommand : LeafCommand
 {
     private readonly Option<string> _dataDirectory = RestoreDirectory.CreateOption();
-    private readonly Argument<string> _file = new("file") { Description = "A file from 'kvstore snapshot save'." };
+
+    private readonly Argument<string> _file = new("file")
+    {
+        Description = "A file from 'kvstore snapshot save' (also .gz or .zst), or - for standard input.",
+        CustomParser = ValueOption.ParsePath,
+    };
 
     public SnapshotRestoreCommand(CliContext context)
         : base("restore", "Create a data directory for a new cluster from a snapshot.", context)
@@ -22,7 +27,7 @@ internal sealed class SnapshotRestoreCommand : LeafCommand
             """;
         ExitCodes[ExitCode.Success] = "The data directory was created.";
         ExitCodes[ExitCode.Failure] = "Nothing was restored.";
-        AddPositional(_file);
+        AddPositional(_file, readsStandardInput: true);
         AddOptions(_dataDirectory);
     }
 
@@ -30,14 +35,16 @@ internal sealed class SnapshotRestoreCommand : LeafCommand
     {
         var path = Parsed.GetRequiredValue(_file);
         var directory = Parsed.GetRequiredValue(_dataDirectory);
-        if (!File.Exists(path))
+        if (!InputFile.Exists(path))
         {
             throw new CliException($"{path} does not exist. Pass a file from 'kvstore snapshot save'.");
         }
 
         var index = await RestoreDirectory.CreateAsync(directory, async store =>
         {
-            using var file = BackupFile.Open(path);
+            // Reading a pipe blocks, so an interruption does not wait for it.
+            var opening = Task.Run(() => InputFile.Open(path, Context), cancellationToken);
+            using var file = BackupFile.Open(path, await opening.WaitAsync(cancellationToken));
             var restored = await new BackupRestorer(file, new RestorePoint(), store).RunAsync(cancellationToken);
             if (store.State.LogTail.Catalog.Slots is { } slots)
             {

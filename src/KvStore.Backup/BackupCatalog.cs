@@ -92,7 +92,9 @@ public sealed record BackupCatalog(string Location, IReadOnlyList<BackupHistory>
                 + "create. Otherwise, use kvstore snapshot save --data on a node's directory, and then kvstore "
                 + "snapshot restore",
             _ when ranges.TrueForAll(point.IsAfter) =>
-                "it is after the end of the backups. Choose an earlier point, or the latest one",
+                "it is after the end of the backups. Choose an earlier point, or the latest one"
+                + (point.Time is null ? "" : ". For a time that has passed, a running cluster (--node) can confirm "
+                    + "that nothing was written since"),
             _ when ranges.Exists(point.IsAfter) => "it is in a gap of the backups. Choose a point before or after it",
             _ => "it is before the oldest snapshot. Choose a later point",
         };

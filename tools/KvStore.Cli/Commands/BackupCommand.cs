@@ -1,6 +1,7 @@
 using System.CommandLine;
 using KvStore.Backup;
 using KvStore.Cli.Infrastructure;
+using KvStore.Cli.Restore;
 using KvStore.Client;
 
 namespace KvStore.Cli.Commands;
@@ -12,6 +13,7 @@ internal abstract class BackupCommand : ClusterCommand
     {
         Description = $"Where the backups are: {BackupTarget.UrlForms}. Default: BACKUP_URL, or else the cluster's.",
         HelpName = "url",
+        CustomParser = ValueOption.ParsePath,
     };
 
     private readonly Option<string> _clusterId = new("--cluster")
@@ -36,6 +38,7 @@ internal abstract class BackupCommand : ClusterCommand
         Description = "Where to unpack the backup, which takes as much space as a node's data. "
             + "Default: next to DATA_DIR if that is set, or else the system's temporary directory.",
         HelpName = "dir",
+        CustomParser = ValueOption.ParsePath,
     };
 
     protected static string FormatKeys(long count) => count == 1 ? "1 key" : $"{count:N0} keys";
@@ -74,6 +77,11 @@ internal abstract class BackupCommand : ClusterCommand
         WarnOfShards(catalog);
         return catalog.GetHistories(ClusterId);
     }
+
+    /// <inheritdoc cref="ArchiveEndResolver.ResolveAsync"/>
+    protected Task<RestorePoint> ResolveAsync(
+        IBackupTarget target, RestorePoint point, CancellationToken cancellationToken) =>
+        ArchiveEndResolver.ResolveAsync(target, point, () => CreateClient(credentials: null), cancellationToken);
 
     /// <summary>Warns if the backups of shards lie unused beside those of a cluster.</summary>
     protected void WarnOfShards(BackupCatalog catalog)

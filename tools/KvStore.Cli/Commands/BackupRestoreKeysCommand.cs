@@ -18,7 +18,8 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
     private readonly Option<long?> _index =
         NumberOption.CreatePositive("--index", "Restore the keys as of this log index.");
 
-    private readonly Option<int?> _database = NumberOption.CreateDatabase("--database", "Restore only this database.");
+    private readonly Option<int?> _database =
+        NumberOption.CreateDatabase("--database", "Restore only this database.", "--db");
 
     private readonly Option<int?> _toDatabase =
         NumberOption.CreateDatabase("--to-database", "Write the keys of --database into this one.");
@@ -59,6 +60,7 @@ internal sealed class BackupRestoreKeysCommand : BackupCommand
     {
         var cluster = await ConnectAsync(cancellationToken); // A wrong address or password shows before the download.
         var point = new RestorePoint(Parsed.GetValue(_time), Parsed.GetValue(_index), ClusterId ?? cluster.ClusterId);
+        point = await ResolveAsync(target, point, cancellationToken);
         var parent = Parsed.GetValue(_temporaryDirectory) ?? Context.GetTemporaryDirectory();
         using var directory = new ScratchDirectory(parent);
         Context.Error.WriteLine($"Unpacking the backup in {directory.FullName}, which is deleted afterwards.");

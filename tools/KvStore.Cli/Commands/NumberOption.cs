@@ -1,4 +1,5 @@
 using System.CommandLine;
+using KvStore.Client;
 using KvStore.Storage;
 
 namespace KvStore.Cli.Commands;
@@ -6,42 +7,32 @@ namespace KvStore.Cli.Commands;
 /// <summary>Creates the options that take a number in a range.</summary>
 internal static class NumberOption
 {
-    public static Option<long?> CreatePositive(string name, string description) =>
-        Create<long>(name, description, "number", "a whole number from 1", number => number > 0);
+    public static Option<long?> CreatePositive(string name, string description) => ValueOption.Create<long?>(
+        name,
+        description,
+        "number",
+        "a whole number from 1",
+        text => ValueParser.ParseInteger(text) is > 0 and var number ? number : null);
 
-    public static Option<int?> CreateDatabase(string name, string description)
+    public static Option<int?> CreateDatabase(string name, string description, params string[] aliases)
     {
         const int Max = DatabaseCatalog.DatabaseCount - 1;
-        return Create<int>(name, description, "number", $"a number from 0 to {Max}", value => value is >= 0 and <= Max);
+        return ValueOption.Create(
+            name,
+            description,
+            "number",
+            $"a number from 0 to {Max}",
+            text => ValueParser.ParseInteger(text) is >= 0 and <= Max and var number ? (int?)number : null,
+            aliases);
     }
 
-    public static Option<double?> CreateSeconds(string name, string description, int max)
-    {
-        var expected = $"a positive number of seconds up to {max}";
-        return Create<double>(name, description, "seconds", expected, seconds => seconds > 0 && seconds <= max);
-    }
-
-    /// <param name="expected">A phrase that describes the valid values, for the error message.</param>
-    private static Option<T?> Create<T>(
-        string name, string description, string helpName, string expected, Func<T, bool> isValid)
-        where T : struct, IParsable<T>
-    {
-        return new Option<T?>(name)
-        {
-            Description = description,
-            HelpName = helpName,
-            Arity = ArgumentArity.ExactlyOne,
-            CustomParser = result =>
-            {
-                var text = result.Tokens[0].Value;
-                if (T.TryParse(text, CultureInfo.InvariantCulture, out var number) && isValid(number))
-                {
-                    return number;
-                }
-
-                result.AddError($"{name} must be {expected}, not '{text}'.");
-                return null;
-            },
-        };
-    }
+    /// <summary>Creates an option that takes a duration, and has it as a number of seconds.</summary>
+    public static Option<double?> CreateSeconds(string name, string description, int max) =>
+        ValueOption.Create<double?>(
+            name,
+            description,
+            "duration",
+            $"a positive number of seconds up to {max}, or a duration such as 500ms or 5m",
+            text => ValueParser.ParseDuration(text, TimeSpan.FromSeconds(1))?.TotalSeconds is > 0 and var seconds
+                && seconds <= max ? seconds : null);
 }

@@ -268,7 +268,7 @@ internal abstract class PointInTimeCommand : BackupCommand
     }
 
     // Only the data tells whether the folder is that of a shard, or of a cluster without shards.
-    private Task<Restored> RestoreFolderAsync(
+    private async Task<Restored> RestoreFolderAsync(
         IBackupTarget target,
         BackupCatalog catalog,
         RestorePoint point,
@@ -281,7 +281,8 @@ internal abstract class PointInTimeCommand : BackupCommand
             WarnOfOtherClusters(catalog.GetHistories(clusterId: null));
         }
 
-        return RestoreAsync(target, point, directory, CheckAsync, cancellationToken);
+        var resolved = await ResolveAsync(target, point, cancellationToken);
+        return await RestoreAsync(target, resolved, directory, CheckAsync, cancellationToken);
 
         async Task CheckAsync(SlotMap? map, long keyCount)
         {

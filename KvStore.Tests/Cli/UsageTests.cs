@@ -67,7 +67,16 @@ public sealed class UsageTests
     [InlineData("eviction set --db 1 --shared --policy allkeys-lru", "not both")]
     [InlineData("eviction set --db 1", "Specify --maxmemory or --policy")]
     [InlineData("eviction set --db 1 --policy lru", "must be one of the following: volatile-lru")]
-    [InlineData("eviction set --shared --maxmemory 1Gi", "such as 512mb")]
+    [InlineData("eviction set --shared --maxmemory lots", "such as 512mb")]
+    [InlineData("member remove db4 --max-time 2w", "up to 604800")]
+    [InlineData("backup lg", "Did you mean 'log'?")]
+    [InlineData("backup log --snice 1h", "Did you mean '--since'?")]
+    [InlineData("export --replase", "Did you mean '--replace'?")]
+    [InlineData("export dump.rdb.gz", "does not write .gz files")]
+    [InlineData("snapshot save -", "cannot be '-'")]
+    [InlineData("snapshot restore backup.snap --data $HOME/data", "--data must be a path")]
+    [InlineData("import missing.rdb.gz --to localhost:6380", "missing.rdb.gz does not exist")]
+    [InlineData("import redis://localhost:1?db=2 --to localhost:1", "takes no ?options")]
     [InlineData("backup restore", "--data")]
     [InlineData("backup restore --data d --time 2026-03-01T09:30:00", "has no time zone")]
     [InlineData("backup restore --data d --time 03/01/2026", "must be a time such as")]
@@ -87,6 +96,23 @@ public sealed class UsageTests
 
         result.AssertError(2, error);
         Assert.Matches("Run 'kvstore[a-z -]* --help'", result.Error);
+    }
+
+    [Theory]
+    [InlineData("eviction set --database 1 --maxmemory 1Gi --maxmemory-policy ALLKEYS_LRU")]
+    [InlineData("eviction set --shared --maxmemory Default --timeout 1m30s")]
+    [InlineData("member remove db4 --max-time 5m")]
+    public async Task Values_are_accepted_as_people_spell_them(string commandLine) =>
+        (await RunAsync($"{commandLine} --node 127.0.0.1:{FreePort.Next()}")).AssertError(1, "Start the cluster");
+
+    [Fact]
+    public async Task A_tilde_that_no_shell_has_expanded_is_the_home_directory()
+    {
+        var name = Path.GetRandomFileName();
+        var home = Environment.GetFolderPath(Environment.SpecialFolder.UserProfile);
+
+        (await RunAsync($"snapshot restore ~/{name} --data unused")).AssertError(1, $"{home}/{name} does not exist");
+        (await RunAsync($"backup list --url=~/{name}")).AssertError(1, Path.Combine(home, name));
     }
 
     [Theory]

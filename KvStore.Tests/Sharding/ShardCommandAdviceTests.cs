@@ -249,6 +249,8 @@ public sealed class ShardCommandAdviceTests : ShardDisasterTestBase
         await AssertRefusedAsync("shard add db3", "no HTTP address such as");
         await AssertRefusedAsync("shard remove shard1 shard2", "At least one shard must remain");
         await AssertRefusedAsync("shard diff --skip shard1 --skip shard2", "--skip names every shard");
+        await AssertRefusedAsync("shard diff --skip shard1,shard2", "--skip names every shard");
+        await AssertRefusedAsync("shard diff --skip shrad2", "is none of the shards shard1, shard2");
         (await First.RunToolAsync("shard rebalance --node ftp://db1", TestRun.Token))
             .AssertError(2, "must be an HTTP address");
         (await KvStoreCli.RunAsync("shard", "rebalance", "--node", First.Url)).AssertError(1, "Set CLUSTER_SECRET");

@@ -194,8 +194,9 @@ internal static class CliApplication
         }
 
         // An unknown word causes follow-on errors, such as a missing command, that would only distract from it.
+        var command = (CliCommand)parseResult.CommandResult.Command;
         var errors = parseResult.UnmatchedTokens is [var unknown, ..]
-            ? new[] { $"Unrecognized command or argument '{unknown}'." }
+            ? new[] { $"Unrecognized command or argument '{unknown}'.{command.SuggestFor(unknown)}" }
             : parseResult.Errors.Select(error => error.Message);
         context.WriteErrors(errors);
         context.Error.WriteLine($"Run '{GetCommandPath(parseResult.CommandResult)} --help' for usage.");

@@ -8,7 +8,8 @@ namespace KvStore.Cli.Commands;
 /// <summary><c>kvstore eviction set</c>: changes a limit or a policy, like <c>CONFIG SET</c>.</summary>
 internal sealed class EvictionSetCommand : ClusterCommand
 {
-    private readonly Option<int?> _database = NumberOption.CreateDatabase("--db", "The database to change.");
+    private readonly Option<int?> _database =
+        NumberOption.CreateDatabase("--db", "The database to change.", "--database");
 
     // Without a database, a mistake could put a job queue at risk, so that has to be asked for.
     private readonly Option<bool> _isShared = new("--shared")
@@ -58,16 +59,17 @@ internal sealed class EvictionSetCommand : ClusterCommand
 
     private static Option<string?> CreateOption(string name, string description, bool isPolicy)
     {
-        var option = new Option<string?>(name) { Description = description, HelpName = isPolicy ? "name" : "size" };
         var parameter = new EvictionParameter(Database: null, isPolicy);
-        option.Validators.Add(result =>
-        {
-            if (result.Tokens is [{ Value: var text }] && !parameter.IsValid(text))
-            {
-                result.AddError($"{name} is '{text}', but must be {parameter.Expected}.");
-            }
-        });
-        return option;
+        return isPolicy
+            ? ValueOption.Create(name, description, "name", parameter.Expected, ParsePolicy, "--maxmemory-policy")
+            : ValueOption.Create(name, description, "size", parameter.Expected, ParseSize);
+
+        static string? ParsePolicy(string text) => ValueParser.ParseName(
+            text, EvictionPolicyExtensions.Names.Select(item => item.Name).Append(EvictionParameter.DefaultValue));
+
+        static string? ParseSize(string text) => ValueParser.ParseSize(text) is { } bytes
+            ? $"{bytes}"
+            : ValueParser.ParseName(text, EvictionParameter.DefaultValue);
     }
 
     private void RequireEither(Option first, Option second) => Validators.Add(result =>

@@ -6,6 +6,7 @@ using KvStore.Cli.Export;
 using KvStore.Cli.Import;
 using KvStore.Cli.Infrastructure;
 using KvStore.Cli.Restore;
+using KvStore.Client;
 using KvStore.Rdb;
 using KvStore.Storage;
 
@@ -22,13 +23,15 @@ internal sealed class ExportCommand : PointInTimeCommand
     {
         Description = "The RDB file to create. With shards, each gets its own, such as dump-shard1.rdb for dump.rdb.",
         Arity = ArgumentArity.ZeroOrOne,
+        CustomParser = ValueOption.ParseOutputPath,
     };
 
-    private readonly Option<string> _format = new("--format")
-    {
-        Description = $"The oldest server that must load the file. Default: {RdbFormat.All[0].Name}, which Valkey "
-            + "loads too.",
-    };
+    private readonly Option<string?> _format = ValueOption.Create(
+        "--format",
+        $"The oldest server that must load the file. Default: {RdbFormat.All[0].Name}, which Valkey loads too.",
+        string.Join('|', FormatNames),
+        $"one of {string.Join(", ", FormatNames)}",
+        text => ValueParser.ParseName(text, FormatNames));
 
     private readonly Option<string> _target = new("--to")
     {
@@ -37,7 +40,7 @@ internal sealed class ExportCommand : PointInTimeCommand
     };
 
     private readonly Option<int?> _database =
-        NumberOption.CreateDatabase("--database", "With --to: copy only this database.");
+        NumberOption.CreateDatabase("--database", "With --to: copy only this database.", "--db");
 
     private readonly Option<bool> _replace = new("--replace")
     {
@@ -72,12 +75,13 @@ internal sealed class ExportCommand : PointInTimeCommand
         ExitCodes[ExitCode.Success] = "The file is complete, or the target is equal to the cluster.";
         ExitCodes[ExitCode.Failure] = "No file was written, or the copy failed before it was verified.";
         ExitCodes[ExitCode.ProblemsFound] = "The target differs from the cluster. The output says how.";
-        _format.AcceptOnlyFromAmong([.. RdbFormat.All.Select(format => format.Name)]);
         _target.Validators.Add(RedisEndpoint.ValidateTarget);
         AddPositional(_file);
         AddOptions(_format, _target, _database, _replace, _once, _temporaryDirectory);
         Validators.Add(Validate);
     }
+
+    private static IEnumerable<string> FormatNames => RdbFormat.All.Select(format => format.Name);
 
     private RdbFormat Format => RdbFormat.Find(Parsed.GetValue(_format) ?? "") ?? RdbFormat.All[0];
 

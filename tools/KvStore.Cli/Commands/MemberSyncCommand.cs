@@ -62,17 +62,12 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
     {
         var wanted = NodeAddress.ParseList(Parsed.GetRequiredValue(_members))!;
         var replicas = GetReadReplicas(wanted);
-        var quorumText = Parsed.GetValue(_writeQuorum);
-        int? writeQuorum = quorumText switch
-        {
-            null => null,
-            DefaultWriteQuorum => wanted.Count / 2,
-            _ => int.Parse(quorumText, CultureInfo.InvariantCulture),
-        };
+        var quorumText = Parsed.GetValue(_writeQuorum) ?? "";
+        var writeQuorum = IsDefault(quorumText) ? wanted.Count / 2 : (int?)ValueParser.ParseInteger(quorumText);
         var goal = new MembershipGoal(wanted, IsSurplus, writeQuorum)
         {
             ReadReplicas = replicas ?? [],
-            UsesDefaultWriteQuorum = quorumText == DefaultWriteQuorum,
+            UsesDefaultWriteQuorum = IsDefault(quorumText),
             SkipsCatchUp = Parsed.GetValue(_skipCatchUp),
         };
         client.WaitsForStartup = true;
@@ -83,11 +78,13 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
             && wanted.Concat(replicas ?? []).All(node => node.Id != member.Id);
     }
 
+    private static bool IsDefault(string quorum) => ValueParser.ParseName(quorum, DefaultWriteQuorum) is not null;
+
     private IReadOnlyList<NodeAddress>? GetReadReplicas(IReadOnlyList<NodeAddress> voters) =>
         (Parsed.GetValue(_readReplicas) ?? Context.GetVariable("READ_REPLICAS")) switch
         {
             null => null,
-            NoReplicas => [],
+            var word when ValueParser.ParseName(word, NoReplicas) is not null => [],
             var list when NodeAddress.ParseList(list) is { } nodes
                 && !nodes.IntersectBy(voters.Select(voter => voter.Id), node => node.Id).Any() => nodes,
             var list => throw new SettingsException(
@@ -111,8 +108,9 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
 
         var max = nodes.Count - 1;
         var min = Math.Min(1, max);
-        if (result.GetResult(_writeQuorum)?.Tokens is [{ Value: not DefaultWriteQuorum and var text }]
-            && !(int.TryParse(text, CultureInfo.InvariantCulture, out var quorum) && quorum >= min && quorum <= max))
+        if (result.GetResult(_writeQuorum)?.Tokens is [{ Value: var text }]
+            && !IsDefault(text)
+            && !(ValueParser.ParseInteger(text) is { } quorum && quorum >= min && quorum <= max))
         {
             result.AddError($"--write-quorum must be from {min} to {max} for these members, or '{DefaultWriteQuorum}', "
                 + $"not '{text}'.");

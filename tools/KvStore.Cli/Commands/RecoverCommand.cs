@@ -55,7 +55,8 @@ internal sealed class RecoverCommand : ClusterCommand
         plan = plan with { Request = plan.Request with { IgnoresBackups = Parsed.GetValue(_ignoreBackups) } };
         var archive = await FindArchiveAsync(recovery, plan, cancellationToken);
         var stopped = Parsed.GetValue(_stopped);
-        var stoppedIds = stopped == NoMembers && plan.Missing.All(member => member.Id != NoMembers)
+        var isNone = ValueParser.ParseName(stopped ?? "", NoMembers) is not null;
+        var stoppedIds = isNone && plan.Missing.All(member => member.Id != stopped)
             ? []
             : stopped?.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
         RecoveryPlan.ThrowIfMisnamed(stoppedIds ?? [], survivors);

@@ -198,7 +198,15 @@ internal sealed class ShardCommand : ClusterCommand
         var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader();
         var shards = await FindShardsAsync(client, leader, cancellationToken)
             ?? throw new CliException("The cluster has no shards. Send the command with any Redis client.");
-        var skipped = Parsed.GetValue(_skipped) ?? [];
+        string[] skipped =
+            [.. (Parsed.GetValue(_skipped) ?? []).SelectMany(list => list.Split(',', StringSplitOptions.TrimEntries))];
+        var names = shards.ConvertAll(shard => shard.Name);
+        if (skipped.Except(names).FirstOrDefault() is { } unknown)
+        {
+            throw new CliException(
+                $"Nothing was sent, because --skip '{unknown}' is none of the shards {string.Join(", ", names)}.");
+        }
+
         shards.RemoveAll(shard => skipped.Contains(shard.Name));
         if (shards is [])
         {

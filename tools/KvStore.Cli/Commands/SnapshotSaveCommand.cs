@@ -10,12 +10,17 @@ namespace KvStore.Cli.Commands;
 /// </summary>
 internal sealed class SnapshotSaveCommand : ClusterCommand
 {
-    private readonly Argument<string> _file = new("file") { Description = "The snapshot file to create." };
+    private readonly Argument<string> _file = new("file")
+    {
+        Description = "The snapshot file to create.",
+        CustomParser = ValueOption.ParseOutputPath,
+    };
 
     private readonly Option<string> _dataDirectory = new("--data")
     {
         Description = "Read the DATA_DIR of a stopped node instead of calling a running one.",
         HelpName = "dir",
+        CustomParser = ValueOption.ParsePath,
     };
 
     public SnapshotSaveCommand(CliContext context)

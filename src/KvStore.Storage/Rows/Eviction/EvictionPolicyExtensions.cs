@@ -6,7 +6,7 @@ namespace KvStore.Storage;
 public static class EvictionPolicyExtensions
 {
     /// <summary>Every policy with its name, in the order of Redis's error message.</summary>
-    internal static readonly (EvictionPolicy Policy, string Name)[] Names =
+    public static readonly (EvictionPolicy Policy, string Name)[] Names =
     [
         (VolatileLru, "volatile-lru"), (VolatileLfu, "volatile-lfu"), (VolatileRandom, "volatile-random"),
         (VolatileTtl, "volatile-ttl"), (VolatileLrm, "volatile-lrm"), (AllKeysLru, "allkeys-lru"),

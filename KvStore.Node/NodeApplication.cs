@@ -68,6 +68,8 @@ internal static class NodeApplication
         app.UseRequestRewriting();
         app.UseStoreAvailability();
         app.UseRouting();
+        app.Use(app.Services.GetRequiredService<WriteEndpoints>().RejectOnFollowerAsync);
+        app.Use(EndpointInput.CheckAsync);
         app.MapDefaultEndpoints(mapHealth: false);
         app.MapOpenApi("/openapi/v1.json").AddEndpointFilter(async (context, next) =>
         {

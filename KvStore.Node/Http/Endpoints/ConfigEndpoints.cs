@@ -73,7 +73,7 @@ internal static class ConfigEndpoints
         var detail = followerCount > 0
             ? $"Quorum must be between 1 and {followerCount}"
             : "A single node has no followers, so its quorum is 0. Add a member first.";
-        var quorum = await JsonBodyReader.ReadAsync(context, static body => body.ReadInteger("quorum"), detail);
+        var quorum = await ReadQuorumAsync(context, detail);
         _ = caller.Refresh();
         caller.Authorize("config", "SET"u8.ToArray());
         if (quorum < 1 || quorum > followerCount)
@@ -81,7 +81,22 @@ internal static class ConfigEndpoints
             return new ApiProblem(StatusCodes.Status400BadRequest, detail);
         }
 
-        return await ChangeQuorumAsync(admin, (int)quorum, isDefault: false, followerCount);
+        return await ChangeQuorumAsync(admin, quorum, isDefault: false, followerCount);
+    }
+
+    private static async Task<int> ReadQuorumAsync(HttpContext context, string detail)
+    {
+        try
+        {
+            return (await JsonBody.ReadAsync<QuorumFields>(context)).Quorum
+                ?? throw FieldErrors.Refuse("The field 'quorum' is missing or null.", "quorum");
+        }
+        catch (ApiException e)
+            when (e.Problem is { Status: StatusCodes.Status422UnprocessableEntity, Errors: { } errors }
+                && errors.Keys.All(field => field is "quorum" or "body"))
+        {
+            throw new ApiException(e.Problem with { Detail = detail });
+        }
     }
 
     private static async Task<IResult> ResetQuorumAsync(HttpContext context, NodeStatus nodeStatus, ClusterAdmin admin)
@@ -117,16 +132,24 @@ internal static class ConfigEndpoints
 
     private static async Task<IResult> SetLagAsync(HttpContext context, ClusterAdmin admin, NodeOptions options)
     {
-        var (minDelayMs, maxDelayMs) = await JsonBodyReader.ReadAsync(
-            context, static body => (body.ReadInteger("min_delay_ms"), body.ReadInteger("max_delay_ms")));
-        if (NodeOptions.ValidateLag(minDelayMs, maxDelayMs, options.WriteTimeout) is { } validationError)
+        var body = await JsonBody.ReadAsync<LagFields>(context);
+        var errors = new FieldErrors();
+        errors.Require("min_delay_ms", body.MinDelayMs);
+        errors.Require("max_delay_ms", body.MaxDelayMs);
+        errors.ThrowIfAny();
+        var lag = new LagInfo(body.MinDelayMs!.Value, body.MaxDelayMs!.Value);
+        if (NodeOptions.ValidateLag(lag.MinDelayMs, lag.MaxDelayMs, options.WriteTimeout) is { } validationError)
         {
             return new ApiProblem(StatusCodes.Status400BadRequest, validationError);
         }
 
-        var lag = new LagInfo((int)minDelayMs, (int)maxDelayMs);
         var error = await admin.UpdateSettingsAsync(
             settings => settings with { MinDelayMs = lag.MinDelayMs, MaxDelayMs = lag.MaxDelayMs });
         return error is null ? JsonResponse.Create(lag) : ApiProblem.Unavailable(error);
     }
+
+    // Unlike QuorumBody and LagInfo, these tell a missing field from 0.
+    private sealed record QuorumFields(int? Quorum);
+
+    private sealed record LagFields(int? MinDelayMs, int? MaxDelayMs);
 }

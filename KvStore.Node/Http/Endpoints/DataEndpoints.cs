@@ -97,7 +97,13 @@ internal static class DataEndpoints
         HttpContext context, CommandExecutor executor, ClientPause pause, TimeProvider time)
     {
         var database = Caller.Authenticate(context).SelectDatabase();
-        var edit = await JsonBodyReader.ReadAsync(context, body => EditRequest.Read(body, database));
+        if (context.Request.Headers.ContainsKey(ApiHeaders.IdempotencyKey))
+        {
+            return ApiProblem.Unprocessable(
+                $"An edit does not support {ApiHeaders.IdempotencyKey}. Set 'if_match' to make a retry safe.");
+        }
+
+        var edit = await EditRequest.ReadAsync(context, database);
         await context.WaitForHandoverAsync(edit.Key);
         if (context.FindRedirection([edit.Key]) is { } redirection)
         {

@@ -9,9 +9,6 @@ namespace KvStore.Node.Http;
 /// <summary>The endpoints that read and change the limits and the eviction policies, like <c>CONFIG</c>.</summary>
 internal static class EvictionEndpoints
 {
-    private const string DatabaseField = "database";
-    private const string SharedField = "shared";
-
     public static void MapEvictionEndpoints(this IEndpointRouteBuilder app)
     {
         app.MapGet("/config/eviction", Get)
@@ -36,7 +33,7 @@ internal static class EvictionEndpoints
     {
         var caller = Caller.Authenticate(context);
         caller.Authorize("config", "SET"u8.ToArray());
-        var changes = await JsonBodyReader.ReadAsync(context, ReadChanges);
+        var changes = ReadChanges(await JsonBody.ReadAsync<EvictionChange>(context));
         await PausedWrites.HoldAsync(context, pause);
         _ = caller.Refresh();
         caller.Authorize("config", "SET"u8.ToArray());
@@ -58,45 +55,43 @@ internal static class EvictionEndpoints
     private static IResult Describe(StateMachine state) =>
         JsonResponse.Create(new EvictionInfo(DatabaseSizes.List(state), state.EvictedKeyCount));
 
-    private static List<(EvictionParameter, string)> ReadChanges(JsonBodyReader body)
+    private static List<(EvictionParameter, string)> ReadChanges(EvictionChange body)
     {
-        long? database = body.Has(DatabaseField) ? body.ReadInteger(DatabaseField) : null;
-        if (database is < 0 or >= DatabaseCatalog.DatabaseCount)
+        var errors = new FieldErrors();
+        if (body.Database is < 0 or >= DatabaseCatalog.DatabaseCount)
         {
-            body.AddFieldError(DatabaseField, $"must be from 0 to {DatabaseCatalog.DatabaseCount - 1}.");
-            return [];
+            errors.Add("database", $"must be from 0 to {DatabaseCatalog.DatabaseCount - 1}.");
         }
 
-        // A misspelt field must not put a job queue in another database at risk.
-        var isShared = body.Has(SharedField) && body.ReadBoolean(SharedField) == true;
-        if (isShared == database.HasValue)
+        // A forgotten field must not put a job queue in another database at risk.
+        if ((body.Shared == true) == body.Database.HasValue)
         {
-            body.AddFieldError(
-                DatabaseField,
-                $"must be given, or else '{SharedField}': true for all databases without a setting, but not both.");
+            errors.Add(
+                "database", "must be given, or else 'shared': true for all databases without a setting, but not both.");
+        }
+
+        if (body is { Maxmemory: null, MaxmemoryPolicy: null })
+        {
+            errors.Add("maxmemory", "is required unless 'maxmemory_policy' is given.");
         }
 
         var changes = new List<(EvictionParameter, string)>();
-        Read("maxmemory", isPolicy: false);
-        Read("maxmemory_policy", isPolicy: true);
-        if (!body.Has("maxmemory") && !body.Has("maxmemory_policy"))
-        {
-            body.AddFieldError("maxmemory", "is required unless 'maxmemory_policy' is given.");
-        }
-
+        Read("maxmemory", body.Maxmemory, isPolicy: false);
+        Read("maxmemory_policy", body.MaxmemoryPolicy, isPolicy: true);
+        errors.ThrowIfAny();
         return changes;
 
-        void Read(string field, bool isPolicy)
+        void Read(string field, string? text, bool isPolicy)
         {
-            var parameter = new EvictionParameter((int?)database, isPolicy);
-            if (!body.Has(field) || body.ReadString(field) is not { } text)
+            var parameter = new EvictionParameter(body.Database, isPolicy);
+            if (text is null)
             {
                 return;
             }
 
             if (!parameter.IsValid(text))
             {
-                body.AddFieldError(field, $"must be {parameter.Expected}.");
+                errors.Add(field, $"must be {parameter.Expected}.");
             }
 
             changes.Add((parameter, text));

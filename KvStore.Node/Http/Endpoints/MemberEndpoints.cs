@@ -45,9 +45,26 @@ internal static class MemberEndpoints
             new MemberInfo(member.NodeId, member.Url, ReplicaStatus.GetRoleName(member.Role)) { Zone = member.Zone }),
     ];
 
-    /// <summary>Reads the fields <c>id</c> and <c>url</c> of a member.</summary>
-    public static (string Id, string Url) ReadMember(this JsonBodyReader body, NodeOptions options) =>
-        (ReadId(body), ReadUrl(body, options));
+    /// <summary>Checks the fields <c>id</c> and <c>url</c> of a member, and returns the normalized URL.</summary>
+    public static string CheckMember(string? id, string? url, FieldErrors errors, NodeOptions options)
+    {
+        if (errors.Require("id", id) && !NodeAddress.IsValidId(id))
+        {
+            errors.Add("id", $"must be the node's NODE_ID: {NodeAddress.IdSyntax}.");
+        }
+
+        // Peers accept only the scheme that they use themselves.
+        var scheme = options.PeerUrl.Scheme;
+        if (errors.Require("url", url)
+            && NodeAddress.ParseUrl(url) is { PathAndQuery: "/", UserInfo: "", Fragment: "" } parsed
+            && parsed.Scheme == scheme)
+        {
+            return parsed.GetLeftPart(UriPartial.Authority);
+        }
+
+        errors.Add("url", $"must be an {scheme} address without a path, such as {scheme}://node7:8080.");
+        return "";
+    }
 
     private static async Task<IResult> ListAsync(NodeStatus nodeStatus) =>
         JsonResponse.Create(Describe(await nodeStatus.RefreshAsync()));
@@ -55,14 +72,14 @@ internal static class MemberEndpoints
     private static async Task<IResult> AddAsync(
         HttpContext context, ClusterAdmin admin, NodeStatus nodeStatus, PeerDirectory peers, NodeOptions options)
     {
-        var (id, url) = await JsonBodyReader.ReadAsync(context, body => body.ReadMember(options));
+        var (id, url) = await ReadMemberAsync(context, options);
         return await RespondAsync(admin.AddMemberAsync(id, url), nodeStatus, peers);
     }
 
     private static async Task<IResult> AddReadReplicaAsync(
         HttpContext context, ClusterAdmin admin, NodeStatus nodeStatus, PeerDirectory peers, NodeOptions options)
     {
-        var (id, url) = await JsonBodyReader.ReadAsync(context, body => body.ReadMember(options));
+        var (id, url) = await ReadMemberAsync(context, options);
         return await RespondAsync(admin.AddMemberAsync(id, url, isReadReplica: true), nodeStatus, peers);
     }
 
@@ -103,34 +120,13 @@ internal static class MemberEndpoints
             WriteQuorumIsDefault = status.Settings?.IsWriteQuorumDefault,
         };
 
-    private static string ReadId(JsonBodyReader body)
+    private static async Task<MemberBody> ReadMemberAsync(HttpContext context, NodeOptions options)
     {
-        var id = body.ReadString("id");
-        if (id is not null && !NodeAddress.IsValidId(id))
-        {
-            body.AddFieldError("id", $"must be the node's NODE_ID: {NodeAddress.IdSyntax}.");
-        }
-
-        return id ?? "";
-    }
-
-    private static string ReadUrl(JsonBodyReader body, NodeOptions options)
-    {
-        if (body.ReadString("url") is not { } text)
-        {
-            return "";
-        }
-
-        // Peers accept only the scheme that they use themselves.
-        var scheme = options.PeerUrl.Scheme;
-        if (NodeAddress.ParseUrl(text) is not { PathAndQuery: "/", UserInfo: "", Fragment: "" } url
-            || url.Scheme != scheme)
-        {
-            body.AddFieldError("url", $"must be an {scheme} address without a path, such as {scheme}://node7:8080.");
-            return "";
-        }
-
-        return url.GetLeftPart(UriPartial.Authority);
+        var body = await JsonBody.ReadAsync<MemberBody>(context);
+        var errors = new FieldErrors();
+        var url = CheckMember(body.Id, body.Url, errors, options);
+        errors.ThrowIfAny();
+        return body with { Url = url };
     }
 
     private static ApiProblem ToProblem(MemberChangeRefusal refusal, string? leaderId, PeerDirectory peers) =>

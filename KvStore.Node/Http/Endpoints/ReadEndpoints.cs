@@ -55,18 +55,14 @@ internal static class ReadEndpoints
             .Produces<StateInfo>();
         app.MapGet("/replication/digest", GetDigestAsync)
             .WithSummary("Get a hash of the state machine, for comparing nodes at the same index")
+            .WithSessionToken()
             .Produces<DigestInfo>();
     }
 
     private static async ValueTask<IResult> GetKeyAsync(
         HttpContext context, string? latest, ReadExecutor reads, ClusterTime clock, ServerStatistics statistics)
     {
-        if (latest is not (null or "true" or "false"))
-        {
-            return ApiProblem.Unprocessable(
-                $"The parameter 'latest' must be true or false, but is '{ApiProblem.Truncate(latest)}'.");
-        }
-
+        var isLatest = RequestParameter.ParseBoolean("latest", latest);
         var caller = Caller.Authenticate(context, isRouted: true);
         var session = SessionToken.Read(context);
         var precondition = Precondition.Read(context.Request.Headers);
@@ -80,7 +76,7 @@ internal static class ReadEndpoints
         }
 
         // With another shard's token, the key may have been written there, and only the leader knows of all moves.
-        var consistency = latest == "true" ? ReadConsistency.Linearizable
+        var consistency = isLatest ? ReadConsistency.Linearizable
             : session is not null ? ReadConsistency.Session
             : SessionToken.Find(context.Request) is null ? ReadConsistency.Local
             : ReadConsistency.Linearizable;
@@ -178,7 +174,6 @@ internal static class ReadEndpoints
         var caller = Caller.Authenticate(context);
         caller.Authorize("scan");
         var session = SessionToken.Read(context, allowQuery: false); // Here the "after" parameter is the page cursor.
-        RequestParameter.RejectLatest(context);
         var pageSize = RequestParameter.ParseLimit(limit, MaxPageSize);
         var database = caller.SelectDatabase();
         var prefixBytes = KeyEncoding.ParsePrefix(prefix, prefixBase64);

@@ -62,8 +62,8 @@ internal static class RecoveryEndpoints
     private static async Task<IResult> RecoverAsync(
         HttpContext context, ReplicationLoop loop, PeerNetwork network, StoreSupervisor supervisor, NodeOptions options)
     {
-        var (recovery, ignoresBackups) = await JsonBodyReader.ReadAsync(
-            context, body => (ReadRecovery(body, options), ReadIgnoresBackups(body)));
+        var body = await JsonBody.ReadAsync<RecoveryBody>(context);
+        var recovery = ReadRecovery(body, options);
         var self = await loop.QueryAsync(replica => Describe(replica, network, options));
         if (self.ClusterId != recovery.NewClusterId) // Otherwise the request is a repetition.
         {
@@ -72,7 +72,7 @@ internal static class RecoveryEndpoints
                 return new ApiProblem(StatusCodes.Status409Conflict, $"{objection} Nothing was changed.");
             }
 
-            supervisor.RequestRecovery(recovery, usesBackups: !ignoresBackups);
+            supervisor.RequestRecovery(recovery, usesBackups: body.IgnoresBackups != true);
         }
 
         return JsonResponse.Create(new AdminInfo("recovers", options.NodeId), StatusCodes.Status202Accepted);
@@ -122,39 +122,38 @@ internal static class RecoveryEndpoints
         };
     }
 
-    private static ClusterRecovery ReadRecovery(JsonBodyReader body, NodeOptions options)
+    private static ClusterRecovery ReadRecovery(RecoveryBody body, NodeOptions options)
     {
-        var oldId = body.ReadString("cluster_id") ?? "";
-        var newId = body.ReadString("new_cluster_id") ?? "";
+        var (oldId, newId, sourceId, _) = body;
+        var errors = new FieldErrors();
+        errors.Require("cluster_id", oldId);
+        errors.Require("source", sourceId);
         if (!Guid.TryParse(newId, out var guid) || newId != $"{guid}" || newId == oldId)
         {
-            body.AddFieldError("new_cluster_id", "must be a new UUID, in lower case and with hyphens.");
+            errors.Add("new_cluster_id", "must be a new UUID, in lower case and with hyphens.");
         }
 
-        var sourceId = body.ReadString("source") ?? "";
-        var others = body.Has("others")
-            ? body.ReadObjectArray("others", ClusterConfig.MaxMembers - 1, item => ReadOther(item, options))
-            : [];
+        if (body.Others?.Count >= ClusterConfig.MaxMembers)
+        {
+            errors.Add("others", $"must have at most {ClusterConfig.MaxMembers - 1} items.");
+        }
+
+        var others = errors.ConvertItems("others", body.Others ?? [], other => ReadOther(other, errors, options));
         var ids = others.Select(other => other.NodeId).Append(sourceId);
-        return ids.Distinct().Count() > others.Count
+        return ids.Distinct().Count() > others.Length
             ? new ClusterRecovery(oldId, newId, sourceId, others)
-            : throw new ApiException(
-                new ApiProblem(StatusCodes.Status422UnprocessableEntity, "Each survivor must be named only once."));
+            : throw FieldErrors.Refuse("Each survivor must be named only once.", "others");
     }
 
-    private static bool ReadIgnoresBackups(JsonBodyReader body) =>
-        body.Has("ignores_backups") && body.ReadBoolean("ignores_backups") == true;
-
-    private static Member ReadOther(JsonBodyReader item, NodeOptions options)
+    private static Member ReadOther(MemberInfo other, FieldErrors errors, NodeOptions options)
     {
-        var (id, url) = item.ReadMember(options);
-        var role = item.ReadString("role");
-        if (role is not (MemberInfo.Voter or MemberInfo.ReadReplica))
+        var url = MemberEndpoints.CheckMember(other.Id, other.Url, errors, options);
+        if (other.Role is not (MemberInfo.Voter or MemberInfo.ReadReplica))
         {
-            item.AddFieldError("role", $"must be {MemberInfo.Voter} or {MemberInfo.ReadReplica}.");
+            errors.Add("role", $"must be {MemberInfo.Voter} or {MemberInfo.ReadReplica}.");
         }
 
-        var firstRole = role == MemberInfo.Voter ? MemberRole.Learner : MemberRole.ReadReplica;
-        return new Member(id, StoreId: "", url, firstRole, WasAdded: true);
+        var firstRole = other.Role == MemberInfo.Voter ? MemberRole.Learner : MemberRole.ReadReplica;
+        return new Member(other.Id, StoreId: "", url, firstRole, WasAdded: true);
     }
 }

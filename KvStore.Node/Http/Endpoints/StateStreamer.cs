@@ -35,7 +35,6 @@ internal sealed class StateStreamer(ReplicationLoop loop, NodeStatus nodeStatus,
         HttpContext context, Func<Replica, bool, StateView> openView, Func<StateView, Task> writeResponse)
     {
         var session = SessionToken.Read(context);
-        RequestParameter.RejectLatest(context);
         if (!_slots.Wait(0, CancellationToken.None))
         {
             throw new ApiException(ApiProblem.Unavailable(

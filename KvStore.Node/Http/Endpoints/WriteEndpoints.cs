@@ -28,20 +28,21 @@ internal sealed class WriteEndpoints(
 
     public static void Map(IEndpointRouteBuilder app)
     {
-        app.MapPost("/keys", PutAsync)
+        var writes = app.MapGroup("").WithMetadata(new WriteMarker());
+        writes.MapPost("/keys", PutAsync)
             .WithSummary("Write a key")
-            .WithJsonBody<WriteBody>()
+            .WithJsonBody<PutBody>()
             .WithDatabase()
             .WithPreconditionHeaders()
             .AsWrite()
             .Produces<ApiProblem>(StatusCodes.Status507InsufficientStorage, ApiProblem.MediaType);
-        app.MapPost("/batch", WriteBatchAsync)
+        writes.MapPost("/batch", WriteBatchAsync)
             .WithSummary("Write and delete several keys atomically")
             .WithJsonBody<BatchBody>()
             .WithDatabase()
             .AsWrite()
             .Produces<ApiProblem>(StatusCodes.Status507InsufficientStorage, ApiProblem.MediaType);
-        app.MapDelete("/keys/{key}", DeleteAsync)
+        writes.MapDelete("/keys/{key}", DeleteAsync)
             .WithSummary("Delete a key")
             .WithDescription("`DELETE /keys?key_base64=…` deletes a key of any bytes.")
             .WithKeyInPath()
@@ -49,6 +50,13 @@ internal sealed class WriteEndpoints(
             .WithPreconditionHeaders()
             .AsWrite();
     }
+
+    /// <summary>Middleware with which a follower names the leader, even if the write's input is invalid.</summary>
+    public Task RejectOnFollowerAsync(HttpContext context, RequestDelegate next) =>
+        nodeStatus.Current is { IsLeader: false } status
+        && context.GetEndpoint()?.Metadata.GetMetadata<WriteMarker>() is not null
+            ? LeaderRouting.RejectWrite(context, status.LeaderId).ExecuteAsync(context)
+            : next(context);
 
     private static Task<IResult> PutAsync(HttpContext context, WriteEndpoints endpoints) =>
         endpoints.WriteAsync(context, WriteRequest.ReadPutAsync);
@@ -86,12 +94,6 @@ internal sealed class WriteEndpoints(
 
     private async Task<IResult> WriteAsync(HttpContext context, Func<HttpContext, ValueTask<WriteRequest>> readRequest)
     {
-        // The role is checked first, so a follower names the leader even if the body is invalid.
-        if (nodeStatus.Current is { IsLeader: false } status)
-        {
-            return LeaderRouting.RejectWrite(context, status.LeaderId);
-        }
-
         var startedAt = time.GetTimestamp();
         var caller = Caller.Authenticate(context, isRouted: true);
         var request = await readRequest(context);
@@ -210,4 +212,6 @@ internal sealed class WriteEndpoints(
                 $"The {ApiHeaders.IdempotencyKey} was already used for a different write. Use a new one."),
             WriteResult.Success => throw new UnreachableException(),
         };
+
+    private sealed class WriteMarker;
 }

@@ -17,12 +17,16 @@ internal sealed class EditRequest(int database, byte[] key, Arguments[] commands
     /// <summary>Why the last <see cref="Execute"/> refused to write; or null.</summary>
     public ApiProblem? Failure { get; private set; }
 
-    public static EditRequest Read(JsonBodyReader body, int database)
+    /// <summary>Parses <c>POST /admin/data/value</c>.</summary>
+    /// <exception cref="ApiException">The request is invalid.</exception>
+    public static async Task<EditRequest> ReadAsync(HttpContext context, int database)
     {
-        var key = body.ReadValue("key", "key_base64");
-        var name = body.ReadValue("name", "name_base64");
-        var value = body.ReadValue("value", "value_base64");
-        Arguments[] commands = (body.ReadString("operation"), body.ReadString("type")) switch
+        var body = await JsonBody.ReadAsync<Body>(context);
+        var errors = new FieldErrors();
+        var key = errors.RequireBytes("key", body.Key, body.KeyBase64);
+        var name = errors.RequireBytes("name", body.Name, body.NameBase64);
+        var value = errors.RequireBytes("value", body.Value, body.ValueBase64);
+        Arguments[] commands = (body.Operation, body.Type) switch
         {
             (DataEdit.Delete, _) => [Create("del")],
             (DataEdit.Expire, _) => [value is [] ? Create("persist") : Create("expire", value)],
@@ -41,15 +45,17 @@ internal sealed class EditRequest(int database, byte[] key, Arguments[] commands
         };
         if (key.Length > Limits.MaxKeyBytes)
         {
-            body.AddFieldError("key_base64", $"has {key.Length} bytes, and the limit is {Limits.MaxKeyBytes}.");
+            errors.Add("key_base64", $"has {key.Length} bytes, and the limit is {Limits.MaxKeyBytes}.");
         }
 
         if (commands is [])
         {
-            body.AddFieldError("operation", "must be delete, expire, put with a type, or remove with a collection's.");
+            errors.Add("operation", "must be delete, expire, put with a type, or remove with a collection's.");
         }
 
-        return new EditRequest(database, key, commands, Precondition.Read(body));
+        var precondition = Precondition.Read(body.IfMatch, body.IfNoneMatch, errors);
+        errors.ThrowIfAny();
+        return new EditRequest(database, key, commands, precondition);
 
         Arguments Create(string command, params ReadOnlySpan<ReadOnlyMemory<byte>> arguments) =>
             Arguments.Create([Encoding.UTF8.GetBytes(command), key, .. arguments]);
@@ -94,4 +100,9 @@ internal sealed class EditRequest(int database, byte[] key, Arguments[] commands
 
         return Reply.Ok;
     }
+
+    // A DataEdit, whose bytes can also be given as text.
+    private sealed record Body(
+        string? Operation, string? Type, string? Key, string? Name, string? Value, string? IfMatch, string? IfNoneMatch,
+        byte[]? KeyBase64, byte[]? NameBase64, byte[]? ValueBase64);
 }

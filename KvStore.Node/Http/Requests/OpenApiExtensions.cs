@@ -10,7 +10,7 @@ namespace KvStore.Node.Http;
 
 /// <summary>
 /// Configures the OpenAPI document. Endpoints parse keys, headers and JSON bodies themselves instead of using parameter
-/// binding, so the generator cannot infer those inputs and they are declared with these methods.
+/// binding, so those inputs are declared with these methods, for the generator and <see cref="EndpointInput"/>.
 /// </summary>
 internal static class OpenApiExtensions
 {
@@ -24,8 +24,9 @@ internal static class OpenApiExtensions
     });
 
     /// <summary>Declares the key in the path, which <see cref="RequestRewriting"/> decodes.</summary>
-    public static RouteHandlerBuilder WithKeyInPath(this RouteHandlerBuilder endpoint) =>
-        endpoint.WithParameter("key", ParameterLocation.Path, "The key: any UTF-8 text, percent-encoded once.");
+    public static RouteHandlerBuilder WithKeyInPath(this RouteHandlerBuilder endpoint) => endpoint
+        .WithParameter("key", ParameterLocation.Path, "The key: any UTF-8 text, percent-encoded once.")
+        .WithMetadata(new EndpointInput.Parameter(KeyEncoding.KeyParameter, ParameterLocation.Query));
 
     /// <summary>Declares the parameter of <see cref="Caller.SelectDatabase"/>.</summary>
     public static RouteHandlerBuilder WithDatabase(this RouteHandlerBuilder endpoint) => endpoint.WithParameter(
@@ -65,13 +66,13 @@ internal static class OpenApiExtensions
         .WithSessionToken()
         .Produces<WriteInfo>();
 
-    /// <summary>Declares a JSON body that <see cref="JsonBodyReader"/> reads, and limits its size.</summary>
+    /// <summary>Declares a JSON body that <see cref="JsonBody"/> reads, and limits its size.</summary>
     /// <remarks>
     /// The built-in <c>Accepts</c> is unsuitable because routing then responds to a wrong content type with 415,
     /// whereas the API specifies 422.
     /// </remarks>
     public static RouteHandlerBuilder WithJsonBody<TBody>(this RouteHandlerBuilder endpoint) => endpoint
-        .WithMetadata(new RequestSizeLimitAttribute(ApiLimits.MaxBodyBytes))
+        .WithMetadata(new RequestSizeLimitAttribute(ApiLimits.MaxBodyBytes), new RequestBodyMetadata(typeof(TBody)))
         .AddOpenApiOperationTransformer(async (operation, context, cancellationToken) =>
         {
             var schema = await context.GetOrCreateSchemaAsync(typeof(TBody), cancellationToken: cancellationToken);
@@ -82,19 +83,20 @@ internal static class OpenApiExtensions
     /// <summary>Declares a string parameter that the endpoint reads without parameter binding.</summary>
     public static RouteHandlerBuilder WithParameter(
         this RouteHandlerBuilder endpoint, string name, ParameterLocation location, string description) =>
-        endpoint.AddOpenApiOperationTransformer((operation, _, _) =>
-        {
-            operation.Parameters ??= [];
-            operation.Parameters.Add(new OpenApiParameter
+        endpoint.WithMetadata(new EndpointInput.Parameter(name, location)).AddOpenApiOperationTransformer(
+            (operation, _, _) =>
             {
-                Name = name,
-                In = location,
-                Required = location == ParameterLocation.Path,
-                Description = description,
-                Schema = new OpenApiSchema { Type = JsonSchemaType.String },
+                operation.Parameters ??= [];
+                operation.Parameters.Add(new OpenApiParameter
+                {
+                    Name = name,
+                    In = location,
+                    Required = location == ParameterLocation.Path,
+                    Description = description,
+                    Schema = new OpenApiSchema { Type = JsonSchemaType.String },
+                });
+                return Task.CompletedTask;
             });
-            return Task.CompletedTask;
-        });
 
     private static Task DescribeApiAsync(
         OpenApiDocument document, OpenApiDocumentTransformerContext context, CancellationToken cancellationToken)

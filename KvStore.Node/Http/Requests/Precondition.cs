@@ -39,8 +39,8 @@ internal sealed record Precondition(IList<EntityTagHeaderValue>? IfMatch, IList<
 
     /// <summary>Reads the fields <c>if_match</c> and <c>if_none_match</c>, in which quotes are optional.</summary>
     /// <returns>Null if the object has neither field.</returns>
-    public static Precondition? Read(JsonBodyReader body) =>
-        CreateOrNull(ReadTags(body, "if_match"), ReadTags(body, "if_none_match"));
+    public static Precondition? Read(string? ifMatch, string? ifNoneMatch, FieldErrors errors) =>
+        CreateOrNull(ReadTags("if_match", ifMatch, errors), ReadTags("if_none_match", ifNoneMatch, errors));
 
     /// <summary>Builds the 412 response, which reports the key's current version.</summary>
     public static ApiProblem CreateFailure(byte[] key, ReadResult current, string? shard)
@@ -89,9 +89,9 @@ internal sealed record Precondition(IList<EntityTagHeaderValue>? IfMatch, IList<
         return tags.Any(tag => tag.Equals(EntityTagHeaderValue.Any) || tag.Compare(currentTag, useStrongComparison));
     }
 
-    private static IList<EntityTagHeaderValue>? ReadTags(JsonBodyReader body, string name)
+    private static IList<EntityTagHeaderValue>? ReadTags(string name, string? text, FieldErrors errors)
     {
-        if (!body.Has(name) || body.ReadString(name) is not { } text)
+        if (text is null)
         {
             return null;
         }
@@ -100,7 +100,7 @@ internal sealed record Precondition(IList<EntityTagHeaderValue>? IfMatch, IList<
         var hasHeaderSyntax = text == "*" || text.StartsWith('"') || text.StartsWith('W');
         if (!TryParseTags(hasHeaderSyntax ? text : $"\"{text}\"", out var tags))
         {
-            body.AddFieldError(
+            errors.Add(
                 name,
                 $"must be * or an ETag from an earlier response, such as 3-17, but is '{ApiProblem.Truncate(text)}'.");
         }

@@ -29,14 +29,10 @@ internal static class RequestParameter
     public static int ParseLimit(string? text, int max) =>
         text is null ? max : (int)ParseInteger("limit", text, min: 1, max);
 
-    /// <summary>Fails a request for many keys if it asks for a linearizable read, which it would not get.</summary>
-    /// <exception cref="ApiException">422: the request has the parameter <c>latest</c>.</exception>
-    public static void RejectLatest(HttpContext context)
-    {
-        if (context.Request.Query.ContainsKey("latest"))
-        {
-            throw new ApiException(ApiProblem.Unprocessable(
-                "The parameter 'latest' is supported only for a single key. Use GET /keys/{key}?latest=true."));
-        }
-    }
+    /// <summary>Parses <c>true</c> or <c>false</c> in any case. The default is false.</summary>
+    /// <exception cref="ApiException">422: the text is anything else.</exception>
+    public static bool ParseBoolean(string name, string? text) => bool.TryParse(text ?? "false", out var value)
+        ? value
+        : throw new ApiException(ApiProblem.Unprocessable(
+            $"The parameter '{name}' must be true or false, but is '{ApiProblem.Truncate(text!)}'."));
 }

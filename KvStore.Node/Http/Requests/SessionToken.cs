@@ -53,11 +53,12 @@ internal static class SessionToken
             return;
         }
 
+        var isLatest = RequestParameter.ParseBoolean("latest", context.Request.Query["latest"]);
         throw new ApiException(outcome switch
         {
             ReadOutcome.SessionLost => SessionLost(sessionPosition),
             ReadOutcome.NotLeader => LeaderRouting.RedirectToLeader(context),
-            _ when context.Request.Query["latest"] == "true" || sessionPosition == default => ApiProblem.Unavailable(
+            _ when isLatest || sessionPosition == default => ApiProblem.Unavailable(
                 "Too few nodes confirmed that this node has the latest writes. Retry in a moment."),
             _ => ApiProblem.Unavailable(
                 $"This node has not caught up with the session token {sessionPosition}. "

@@ -2,7 +2,6 @@ using System.IO.Hashing;
 using System.Runtime.InteropServices;
 using KvStore.Storage;
 using KvStore.Transport;
-using Microsoft.AspNetCore.Http.Features;
 
 namespace KvStore.Node.Http;
 
@@ -20,13 +19,22 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
     /// <summary>Why the last <see cref="Execute"/> refused to write, such as a failed precondition; or null.</summary>
     public ApiProblem? Failure { get; private set; }
 
-    /// <summary>Parses <c>POST /keys</c>. Conditional headers take precedence over conditions in the body.</summary>
+    /// <summary>Parses <c>POST /keys</c>.</summary>
     /// <exception cref="ApiException">The request is invalid.</exception>
     public static async ValueTask<WriteRequest> ReadPutAsync(HttpContext context)
     {
-        var write = await ReadBodyAsync(context, ReadPut);
-        var precondition = Precondition.Read(context.Request.Headers) ?? write.Precondition;
-        return new WriteRequest(IsBatch: false, [write with { Precondition = precondition }]);
+        var errors = new FieldErrors();
+        var write = ReadPut(await JsonBody.ReadAsync<PutBody>(context), errors);
+        var inHeaders = Precondition.Read(context.Request.Headers);
+        if (inHeaders is not null && write.Precondition is { } inBody && $"{inBody}" != $"{inHeaders}")
+        {
+            errors.Add(
+                inBody.IfMatch is null ? "if_none_match" : "if_match",
+                "differs from the conditional headers. Send all conditions as headers, or all in the body.");
+        }
+
+        errors.ThrowIfAny();
+        return new WriteRequest(IsBatch: false, [write with { Precondition = inHeaders ?? write.Precondition }]);
     }
 
     /// <summary>Parses <c>DELETE /keys/{key}</c>.</summary>
@@ -42,19 +50,16 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
     /// <exception cref="ApiException">The request is invalid.</exception>
     public static async ValueTask<WriteRequest> ReadBatchAsync(HttpContext context)
     {
-        if (Precondition.Read(context.Request.Headers) is not null)
+        var items = (await JsonBody.ReadAsync<BatchBody>(context)).Writes;
+        var errors = new FieldErrors();
+        if (errors.Require("writes", items) && items.Count is 0 or > MaxBatchSize)
         {
-            throw new ApiException(ApiProblem.Unprocessable(
-                "A batch does not accept conditional headers. Set 'if_match' or 'if_none_match' on each write."));
+            errors.Add("writes", $"must have 1 to {MaxBatchSize} items, but has {items.Count}.");
         }
 
         var seenKeys = new HashSet<ByteString>(KeyComparer.Instance);
-        var writes = await ReadBodyAsync(context, body =>
-        {
-            RejectDatabaseField(body);
-            return body.ReadObjectArray("writes", MaxBatchSize, item => ReadBatchItem(item, seenKeys));
-        });
-        return new WriteRequest(IsBatch: true, [.. writes]);
+        var writes = errors.ConvertItems("writes", items ?? [], item => ReadBatchItem(item, seenKeys, errors));
+        return new WriteRequest(IsBatch: true, writes);
     }
 
     /// <summary>
@@ -135,62 +140,50 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
         return hash.GetCurrentHashAsUInt64();
     }
 
-    private static ValueTask<T> ReadBodyAsync<T>(HttpContext context, Func<JsonBodyReader, T> readFields)
+    private static byte[] ReadKey(string? text, FieldErrors errors)
     {
-        var contentLength = context.Request.ContentLength;
-        if (contentLength > ApiLimits.MaxBodyBytes)
+        errors.Require("key", text);
+        var key = Encoding.UTF8.GetBytes(text ?? "");
+        if (key.Length is 0 or > Limits.MaxTextKeyBytes)
         {
-            // Lifting the limit lets Kestrel drain the body after responding. Otherwise it would reset the connection,
-            // and a client that is still sending would never see the 413.
-            context.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize = null;
-            throw new ApiException(ApiProblem.BodyTooLarge(contentLength));
+            errors.Add("key", $"must be 1 to {Limits.MaxTextKeyBytes} bytes of UTF-8, but is {key.Length} bytes.");
+        }
+        else if (key.Contains((byte)0))
+        {
+            errors.Add("key", "must not contain U+0000.");
         }
 
-        return JsonBodyReader.ReadAsync(context, readFields);
+        return key;
     }
 
-    private static byte[] ReadKey(JsonBodyReader body)
+    private static KeyWrite ReadPut(PutBody body, FieldErrors errors)
     {
-        RejectDatabaseField(body);
-        if (body.Has(KeyEncoding.KeyParameter) && !body.Has("key"))
+        if (body.TtlSeconds is not (null or (> 0 and <= MaxTtlSeconds)))
         {
-            body.AddFieldError("key", "is missing. Send it as text; only a Redis client can write other keys.");
+            errors.Add("ttl_seconds", $"must be greater than 0 and at most {MaxTtlSeconds}, but is {body.TtlSeconds}.");
         }
 
-        return body.ReadKey("key");
+        return new KeyWrite(
+            ReadKey(body.Key, errors),
+            errors.RequireBytes("value", body.Value, body.ValueBase64),
+            TtlMs: (long)Math.Ceiling((body.TtlSeconds ?? 0) * 1000),
+            Precondition.Read(body.IfMatch, body.IfNoneMatch, errors));
     }
 
-    // Other unknown fields are ignored, but ignoring this one would overwrite a key of another database.
-    private static void RejectDatabaseField(JsonBodyReader body)
+    private static KeyWrite ReadBatchItem(BatchWrite item, HashSet<ByteString> seenKeys, FieldErrors errors)
     {
-        if (body.Has("db"))
+        if (item is { Delete: true } and not { Value: null, ValueBase64: null, TtlSeconds: null })
         {
-            body.AddFieldError("db", "does not belong in the body. Name the database in the URL, as in ?db=1.");
-        }
-    }
-
-    private static KeyWrite ReadPut(JsonBodyReader body) => new(
-        ReadKey(body),
-        body.ReadValue("value", "value_base64"),
-        body.Has("ttl_seconds") ? body.ReadSecondsAsMilliseconds("ttl_seconds", MaxTtlSeconds) : 0,
-        Precondition.Read(body));
-
-    private static KeyWrite ReadBatchItem(JsonBodyReader item, HashSet<ByteString> seenKeys)
-    {
-        // ReadBoolean returns null for an invalid field. That case is parsed as a delete, which avoids a misleading
-        // second error about the missing value.
-        var isDelete = item.Has("delete") ? item.ReadBoolean("delete") : false;
-        if (isDelete == true && (item.Has("value") || item.Has("value_base64") || item.Has("ttl_seconds")))
-        {
-            item.AddFieldError("delete", "cannot be combined with 'value', 'value_base64' or 'ttl_seconds'.");
+            errors.Add("delete", "cannot be combined with 'value', 'value_base64' or 'ttl_seconds'.");
         }
 
-        var write = isDelete == false
-            ? ReadPut(item)
-            : new KeyWrite(ReadKey(item), Value: null, Precondition: Precondition.Read(item));
+        var write = item.Delete == true
+            ? new KeyWrite(
+                ReadKey(item.Key, errors), Value: null, 0, Precondition.Read(item.IfMatch, item.IfNoneMatch, errors))
+            : ReadPut(item, errors);
         if (!seenKeys.Add(UnsafeByteOperations.UnsafeWrap(write.Key)))
         {
-            item.AddFieldError("key", "repeats the key of an earlier write. A batch can write each key only once.");
+            errors.Add("key", "repeats the key of an earlier write. A batch can write each key only once.");
         }
 
         return write;

@@ -28,7 +28,10 @@ internal static class MoveEndpoints
         shard.MapPost("/lost-slots", AcceptLossAsync)
             .WithSummary("Let this shard serve slots empty if no shard has their keys")
             .RequireLeader();
-        shard.MapPost("/requests", AnswerAsync).RequireLeader().ExcludeFromDescription();
+        shard.MapPost("/requests", AnswerAsync)
+            .RequireLeader()
+            .WithMetadata(RequestBodyMetadata.Binary)
+            .ExcludeFromDescription();
     }
 
     /// <summary>Maps the one endpoint that a cluster without shards has.</summary>

@@ -25,7 +25,10 @@ internal static class ShardEndpoints
         app.MapGet("/shards", List)
             .WithSummary("List all shards with their slots, keys and load, and find that of a key")
             .Produces<ShardsInfo>();
-        admin.MapPost("/shard/messages", PublishAsync).RequireLeader().ExcludeFromDescription();
+        admin.MapPost("/shard/messages", PublishAsync)
+            .RequireLeader()
+            .WithMetadata(RequestBodyMetadata.Binary)
+            .ExcludeFromDescription();
     }
 
     // The read is linearizable, because another shard may copy the map, and no failover may then take it back.

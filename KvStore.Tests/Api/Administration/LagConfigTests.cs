@@ -59,9 +59,10 @@ public sealed class LagConfigTests(LagConfigTests.Fixture fixture) : IClassFixtu
     [InlineData("""{"min_delay_ms":0}""", "max_delay_ms")]
     [InlineData("""{"max_delay_ms":0}""", "min_delay_ms")]
     [InlineData("""{}""", "max_delay_ms", "min_delay_ms")]
-    [InlineData("""{"min_delay_ms":"0","max_delay_ms":1}""", "min_delay_ms")]
+    [InlineData("""{"min_delay_ms":"0ms","max_delay_ms":1}""", "min_delay_ms")]
     [InlineData("""{"min_delay_ms":0,"max_delay_ms":0.5}""", "max_delay_ms")]
-    [InlineData("""{"min_delay_ms":null,"max_delay_ms":true}""", "max_delay_ms", "min_delay_ms")]
+    [InlineData("""{"min_delay_ms":null,"max_delay_ms":1}""", "min_delay_ms")]
+    [InlineData("""{"min_delay_ms":0,"max_delay_ms":true}""", "max_delay_ms")]
     [InlineData("[0,1]", "body")]
     public async Task A_bound_that_is_not_an_integer_is_422_and_changes_nothing(string body, params string[] fields)
     {

@@ -65,7 +65,7 @@ public sealed class QuorumConfigTests(SecuredCluster fixture) : IAsyncLifetime
     }
 
     [Theory]
-    [InlineData("\"3\"")]
+    [InlineData("\"three\"")]
     [InlineData("true")]
     [InlineData("null")]
     [InlineData("2.5")]
@@ -89,7 +89,7 @@ public sealed class QuorumConfigTests(SecuredCluster fixture) : IAsyncLifetime
         var before = await GetQuorumAsync();
 
         (await _client.PostRawAsync("/config/quorum", "{}")).AssertValidationProblem("quorum");
-        (await _client.PostRawAsync("/config/quorum", """{"new_quorum":2}""")).AssertValidationProblem("quorum");
+        (await _client.PostRawAsync("/config/quorum", """{"new_quorum":2}""")).AssertValidationProblem("new_quorum");
         (await _client.PostRawAsync("/config/quorum", "")).AssertValidationProblem("body");
         (await _client.PostRawAsync("/config/quorum", "2")).AssertValidationProblem("body");
         (await _client.PostRawAsync("/config/quorum", "not JSON")).AssertValidationProblem("body");

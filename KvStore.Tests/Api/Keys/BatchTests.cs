@@ -145,6 +145,7 @@ public sealed class BatchTests(TestCluster cluster)
     [Theory]
     [InlineData("{}", "writes")]
     [InlineData("""{"writes":{}}""", "writes")]
+    [InlineData("""{"writes":[null]}""", "writes[0]")]
     [InlineData("""{"writes":[]}""", "writes")]
     [InlineData("""{"writes":[{"key":"a","value":"1"},7]}""", "writes[1]")]
     [InlineData("""{"writes":[{"key":"a","value":"1"},{"\ud800":7}]}""", "writes[1]")]
@@ -155,7 +156,7 @@ public sealed class BatchTests(TestCluster cluster)
     [InlineData("""{"writes":[{"key":"a","delete":true,"value":"1"}]}""", "writes[0].delete")]
     [InlineData("""{"writes":[{"key":"a","value":"1","ttl_seconds":0}]}""", "writes[0].ttl_seconds")]
     [InlineData("""{"writes":[{"key":"a","value":"1","if_match":"\"3-17"}]}""", "writes[0].if_match")]
-    [InlineData("""{"writes":[{"key":"a","value":"1","if_none_match":null}]}""", "writes[0].if_none_match")]
+    [InlineData("""{"writes":[{"key":"a","value":"1","if_none_match":7}]}""", "writes[0].if_none_match")]
     [InlineData(
         """{"writes":[{"key":"a","value":"1"},{"key":"b","value":"1"},{"key":"a","delete":true}]}""", "writes[2].key")]
     public async Task A_validation_error_names_the_path_of_the_field(string body, string path)

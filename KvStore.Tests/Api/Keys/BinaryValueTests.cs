@@ -51,7 +51,7 @@ public sealed class BinaryValueTests(TestCluster cluster)
     [InlineData("""{"key":"bad","value_base64":"?"}""", "value_base64")]
     [InlineData("""{"key":"bad","value_base64":"YQ"}""", "value_base64")]
     [InlineData("""{"key":"bad","value_base64":"\ud800"}""", "value_base64")]
-    [InlineData("""{"key":"bad","value_base64":null}""", "value_base64")]
+    [InlineData("""{"key":"bad","value_base64":null}""", "value")]
     [InlineData("""{"key":"bad","value":"a","value_base64":"YQ=="}""", "value")]
     public async Task Invalid_base64_or_two_value_fields_are_422(string body, string field) =>
         (await cluster.Client.PostRawAsync("/keys", body)).AssertValidationProblem(field);

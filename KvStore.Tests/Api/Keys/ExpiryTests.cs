@@ -66,8 +66,9 @@ public sealed class ExpiryTests(TestCluster cluster)
     [InlineData("-1")]
     [InlineData("1000000001")]
     [InlineData("1e999")]
-    [InlineData("\"60\"")]
-    [InlineData("null")]
+    [InlineData("\"60s\"")]
+    [InlineData("\"NaN\"")]
+    [InlineData("\"\"")]
     [InlineData("true")]
     public async Task A_TTL_that_is_not_a_positive_number_within_the_limit_is_422(string seconds)
     {

@@ -19,7 +19,7 @@ public sealed class InvalidWriteTests(TestCluster cluster)
     [InlineData("""{"key":"bad","value":["v"]}""", "value")]
     [InlineData("""{"key":{"bad":1},"value":"v"}""", "key")]
     [InlineData("""{"key":"bad","value":{}}""", "value")]
-    [InlineData("""{"Key":"bad","Value":"v"}""", "key", "value")]
+    [InlineData("""{"Key":"bad","Value":"v"}""", "Key")]
     [InlineData("""{"key":"","value":"v"}""", "key")]
     [InlineData("""{"key":"bad\u0000key","value":"v"}""", "key")]
     [InlineData("""{"key":"bad\ud83d","value":"v"}""", "key")]
@@ -48,7 +48,6 @@ public sealed class InvalidWriteTests(TestCluster cluster)
     public Task A_body_that_is_not_a_JSON_object_is_rejected(string body) =>
         AssertRejectedAsync(new StringContent(body, Encoding.UTF8, "application/json"), "body");
 
-    // The limit exists because parsing time is quadratic in the nesting depth.
     [Theory]
     [InlineData(65)]
     [InlineData(100_000)]

@@ -45,7 +45,7 @@ public sealed class OpenApiTests(TestCluster cluster, OpenApiTests.Fixture fixtu
     }
 
     [Theory]
-    [InlineData("/keys", "key", "ttl_seconds", "value", "value_base64")]
+    [InlineData("/keys", "if_match", "if_none_match", "key", "ttl_seconds", "value", "value_base64")]
     [InlineData("/batch", "writes")]
     [InlineData("/config/quorum", "quorum")]
     [InlineData("/config/lag", "max_delay_ms", "min_delay_ms")]

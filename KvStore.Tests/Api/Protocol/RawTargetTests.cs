@@ -29,8 +29,7 @@ public sealed class RawTargetTests(TestCluster cluster)
     [InlineData("/keys/%c3%a9", "é")]
     [InlineData("/keys/e%CC%81", "e\u0301")]
     [InlineData("/keys/%F0%9F%98%80", "😀")]
-    [InlineData("/keys/plain?query=1", "plain")]
-    [InlineData("/keys/plain?/keys/other", "plain")]
+    [InlineData("/keys/plain?db=0", "plain")]
     [InlineData("/keys/a%3Fb", "a?b")]
     [InlineData("/keys/%61%62%63", "abc")]
     [InlineData("/keys/http://x/keys/y", "http://x/keys/y")]
@@ -49,7 +48,7 @@ public sealed class RawTargetTests(TestCluster cluster)
     [InlineData("/keys/a%2Fb", "a/b")]
     [InlineData("/keys/..", "..")]
     [InlineData("/keys/x://y", "x://y")]
-    [InlineData("/keys/plain?q", "plain")]
+    [InlineData("/keys/plain?db=0", "plain")]
     public async Task A_target_in_absolute_form_addresses_the_same_key(string path, string key)
     {
         (await cluster.Client.PutKeyAsync(key, "v")).AssertOk();

@@ -19,4 +19,4 @@ public sealed record DatabaseInfo(int Database, long Keys, long SizeBytes, long 
 /// <param name="Maxmemory">The limit, such as <c>512mb</c>, or <c>0</c> for none; null to keep it.</param>
 /// <param name="MaxmemoryPolicy">The policy, such as <c>allkeys-lru</c>; null to keep it.</param>
 /// <param name="Shared">Whether the change is for all databases that have no setting of their own.</param>
-public sealed record EvictionChange(int? Database, string? Maxmemory, string? MaxmemoryPolicy, bool Shared = false);
+public sealed record EvictionChange(int? Database, string? Maxmemory, string? MaxmemoryPolicy, bool? Shared = null);

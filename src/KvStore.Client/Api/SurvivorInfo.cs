@@ -75,6 +75,5 @@ public sealed record RecoveryBody(
     string ClusterId, string NewClusterId, string Source, IReadOnlyList<MemberInfo>? Others)
 {
     /// <summary>Whether the source goes on without the entries that only the backups have.</summary>
-    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
-    public bool IgnoresBackups { get; init; }
+    public bool? IgnoresBackups { get; init; }
 }

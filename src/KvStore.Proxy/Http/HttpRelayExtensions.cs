@@ -12,6 +12,7 @@ internal static class HttpRelayExtensions
         var relay = app.Services.GetRequiredService<HttpRelay>();
         app.UseExceptionProblems();
         app.Use(next => context => IsAboutProxy(context) ? next(context) : relay.RelayAsync(context));
+        app.Use(RefuseInputAsync);
         app.UseRouting();
         app.MapDefaultEndpoints(mapHealth: false);
         app.MapMethods(ReadinessPath, [HttpMethods.Get, HttpMethods.Head], CheckReadinessAsync).DisableHttpMetrics();
@@ -22,6 +23,18 @@ internal static class HttpRelayExtensions
         context.Request.Path.Value is "/alive" or ReadinessPath or "/metrics"
         && (HttpMethods.IsGet(context.Request.Method) || HttpMethods.IsHead(context.Request.Method))
         && !RequestTarget.TryGetEncodedKey(context, out _);
+
+    private static Task RefuseInputAsync(HttpContext context, RequestDelegate next)
+    {
+        var request = context.Request;
+        var name = request.QueryString.Value is { Length: > 1 } query
+            ? query[1..]
+            : ApiHeaders.Conditional.FirstOrDefault(request.Headers.ContainsKey);
+        return name is null
+            ? next(context)
+            : throw new ApiException(ApiProblem.Unprocessable(
+                $"{request.Path} accepts no parameters or conditional headers. Remove '{ApiProblem.Truncate(name)}'."));
+    }
 
     // Unlike the leader's /health, this ignores the cluster's problems: the operator needs the proxy to fix them.
     private static async Task<IResult> CheckReadinessAsync(RedisEndpoint redis, CancellationToken aborted)

@@ -1,5 +1,6 @@
 using System.Net;
 using KvStore.Transport;
+using Microsoft.AspNetCore.Http.Features;
 
 namespace KvStore.Proxy;
 
@@ -35,7 +36,8 @@ internal sealed class RelayedRequest(HttpContext context)
             throw new ApiException(ApiProblem.NotFound);
         }
 
-        if (!request.IsRead)
+        // The node refuses the fields in the body of a read, which must therefore reach it too.
+        if (!request.IsRead || context.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody)
         {
             var isAdmitted = context.GetTicket().IsAdmitted;
             request._body = await HttpMemory.Of(context).ReadBodyAsync(context, copies: 1, isAdmitted, tryLogIn);

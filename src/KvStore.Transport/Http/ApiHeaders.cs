@@ -1,3 +1,5 @@
+using System.Collections.Immutable;
+
 namespace KvStore.Transport;
 
 /// <summary>The headers that the HTTP API defines.</summary>
@@ -39,4 +41,8 @@ public static class ApiHeaders
 
     /// <summary>The response header by which a node tells a proxy to count a failed login without a 401.</summary>
     public const string GuessFailed = "KvStore-Guess-Failed";
+
+    /// <summary>The conditional request headers (RFC 9110, section 13.1), none of which may be ignored.</summary>
+    public static ImmutableArray<string> Conditional { get; } =
+        ["If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since", "If-Range"];
 }

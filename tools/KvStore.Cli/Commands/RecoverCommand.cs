@@ -97,7 +97,7 @@ internal sealed class RecoverCommand : ClusterCommand
     {
         try
         {
-            return plan.IsStarted || plan.Request.IgnoresBackups
+            return plan.IsStarted || plan.Request.IgnoresBackups == true
                 ? null
                 : await recovery.GetArchiveAsync(plan.Source, cancellationToken);
         }

@@ -84,7 +84,7 @@ internal static class CommandInfoComparison
             }
 
             var actual = Execute(node, "COMMAND", "INFO", name).Items[0];
-            yield return ($"COMMAND INFO {name}", Adapt(expected, names), actual);
+            yield return ($"COMMAND INFO {name}", Adapt(expected, names), RemoveValkeySubcommands(actual));
             if (expected.Items[SubcommandsIndex].Items.Count == 0 && !NeedOptions.Contains(name))
             {
                 requests.Add(CreateRequest(name, int.Parse(expected.Items[1].Text!, CultureInfo.InvariantCulture)));
@@ -129,6 +129,12 @@ internal static class CommandInfoComparison
             select Adapt(subcommand, names));
         return description with { Items = items };
     }
+
+    private static ServerReply RemoveValkeySubcommands(ServerReply description) => Replace(
+        description,
+        items => items.Select((item, index) => index == SubcommandsIndex
+            ? Replace(item, subcommands => subcommands.Where(subcommand => subcommand.Items[0].Text != "client|capa"))
+            : item));
 
     private static List<ServerReply> AdaptFlags(string name, IEnumerable<ServerReply> flags)
     {

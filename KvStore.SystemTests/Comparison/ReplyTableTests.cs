@@ -31,6 +31,15 @@ public sealed class ReplyTableTests
     }
 
     [Theory]
+    [MemberData(nameof(LaterCommandTests.ValkeyTables), MemberType = typeof(LaterCommandTests))]
+    [MemberData(nameof(CommandLogTests.ValkeyTables), MemberType = typeof(CommandLogTests))]
+    public async Task Valkey_gives_these_replies(string subject, string table)
+    {
+        await using var server = await RedisServer.StartAsync(Prerequisites.ValkeyServer);
+        await ReplyTable.AssertRepliesAsync(server.Port, subject, table);
+    }
+
+    [Theory]
     [MemberData(nameof(ApproximateTrimTests.Cases), MemberType = typeof(ApproximateTrimTests))]
     public Task Redis_trims_as_many_entries(int valueBytes, int count, string options, string lastRow) =>
         Redis_gives_these_replies(
@@ -72,12 +81,17 @@ public sealed class ReplyTableTests
             "subscribe 1 2",
             "psubscribe 1",
         ];
-        string[] notInRedis = ["sentinel", "post", "host:", "traceparent", "export"];
+        string[] notInRedis =
+        [
+            "sentinel", "post", "host:", "traceparent", "export", "lmovem", "blmovem", "sunioncard", "sdiffcard",
+            "delifeq", "commandlog", "client capa",
+        ];
         var commands = BuiltInCommands.Table.All.Where(command => !notInRedis.Contains(command.Name))
             .SelectMany(command =>
                 command.Subcommands is []
                     ? [command.Name]
-                    : command.Subcommands.Select(subcommand => $"{command.Name} {subcommand.Name}"));
+                    : command.Subcommands.Select(subcommand => $"{command.Name} {subcommand.Name}"))
+            .Except(notInRedis);
         string[] rules =
         [
             "%R~1 &1 +@all", "%W~1 &1 +@all", "~2 &2 +@all",

@@ -13,6 +13,7 @@ public sealed class HiddenKeyNamesTests(ThreeShards shards) : IClassFixture<Thre
     [InlineData("CLIENT TRACKING ON BCAST")]
     [InlineData("MONITOR")]
     [InlineData("SLOWLOG GET")]
+    [InlineData("COMMANDLOG GET 1 LARGE-REPLY")]
     [InlineData("ACL LOG")]
     [InlineData("PSUBSCRIBE *")]
     [InlineData("SUBSCRIBE __keyevent@0__:set")]

@@ -129,6 +129,38 @@ public readonly record struct Reply(
         return bytes;
     }
 
+    /// <summary>Returns the size of a line of RESP that holds a type and a number, such as a length.</summary>
+    public static int CountHeaderBytes(long number)
+    {
+        var bytes = number < 0 ? "$-0\r\n".Length : "$0\r\n".Length;
+        for (; number is >= 10 or <= -10; number /= 10)
+        {
+            bytes++;
+        }
+
+        return bytes;
+    }
+
+    /// <summary>Returns the reply's size in RESP2, except for a few bytes of a nil or a nested pair.</summary>
+    public long CountEncodedBytes()
+    {
+        if (_items is null)
+        {
+            const int CrLfBytes = 2;
+            return Kind is ReplyKind.Bulk or ReplyKind.Double or ReplyKind.Verbatim
+                ? CountHeaderBytes(Text.Length) + Text.Length + CrLfBytes
+                : Text.IsEmpty ? CountHeaderBytes(Number) : 1 + Text.Length + CrLfBytes;
+        }
+
+        long bytes = CountHeaderBytes(ItemCount) + Text.Length;
+        foreach (ref readonly var item in HasEncodedItems ? [] : _items.AsSpan())
+        {
+            bytes += item.CountEncodedBytes();
+        }
+
+        return bytes;
+    }
+
     /// <summary>Estimates the memory that the reply keeps alive, in time linear in its number of items.</summary>
     public long EstimateMemoryBytes()
     {

@@ -4,7 +4,7 @@ using KvStore.Resp;
 namespace KvStore.Node.Redis;
 
 /// <summary>
-/// Times the commands of one connection, and reports them to the statistics, the slow log and <c>MONITOR</c>.
+/// Times the commands of one connection, and reports them to the statistics, the command logs and <c>MONITOR</c>.
 /// Consecutive calls of one command that take equally long are batched, so a pipeline rarely updates shared counters.
 /// </summary>
 internal sealed class CallRecorder(RedisConnection connection)
@@ -17,6 +17,7 @@ internal sealed class CallRecorder(RedisConnection connection)
     private long _batchCalls;
     private long _batchTicks;
     private (int Hits, int Misses) _batchLookups;
+    private long _replyBytes;
     private bool _isCurrentRecorded;
     private bool _isCurrentMonitored;
     private bool _isCurrentUntimed;
@@ -28,6 +29,7 @@ internal sealed class CallRecorder(RedisConnection connection)
         set
         {
             field = value;
+            _replyBytes = -1;
             _isCurrentRecorded = false;
             _isCurrentMonitored = false;
             _isCurrentUntimed = false;
@@ -60,6 +62,21 @@ internal sealed class CallRecorder(RedisConnection connection)
     {
         _batchLookups.Hits += lookups.Hits;
         _batchLookups.Misses += lookups.Misses;
+    }
+
+    /// <summary>Notes the reply to the current command, if it is known before the command is recorded.</summary>
+    public void OnReply(in Reply reply) => _replyBytes = reply.CountEncodedBytes();
+
+    /// <summary>Records the reply to an earlier command, which has been in flight.</summary>
+    /// <param name="request">The request; empty if the command has not kept it.</param>
+    public void RecordLateReply(Command? command, Arguments request, in Reply reply)
+    {
+        var bytes = reply.CountEncodedBytes();
+        if (bytes >= _server.LargeReplyLog.Threshold && command?.Has(CommandFlags.SkipMonitor) == false)
+        {
+            var logged = request.Count > 0 ? request : Arguments.Create([Encoding.UTF8.GetBytes(command.Name)]);
+            Log(_server.LargeReplyLog, logged, bytes);
+        }
     }
 
     /// <summary>Adds the batch to the node's statistics.</summary>
@@ -106,8 +123,14 @@ internal sealed class CallRecorder(RedisConnection connection)
         var now = _server.Time.GetTimestamp();
         var isTimed = !command.Has(CommandFlags.Blocking) && !_isCurrentUntimed;
         var ticks = isTimed ? now - StartedAt : 0;
-        int? bucket = isTimed ? LatencyHistogram.GetBucket((long)(ticks * _microsecondsPerTick)) : null;
+        var microseconds = ticks * _microsecondsPerTick;
+        int? bucket = isTimed ? LatencyHistogram.GetBucket((long)microseconds) : null;
         StartedAt = now;
+        if (_replyBytes >= _server.LargeReplyLog.Threshold && !command.Has(CommandFlags.SkipMonitor))
+        {
+            Log(_server.LargeReplyLog, request, _replyBytes);
+        }
+
         if (_isCurrentRecorded)
         {
             return;
@@ -132,9 +155,14 @@ internal sealed class CallRecorder(RedisConnection connection)
             return;
         }
 
-        if (ticks > _server.SlowLog.ThresholdTicks)
+        if (microseconds > _server.SlowLog.Threshold)
         {
-            AddToSlowLog(request, ticks);
+            Log(_server.SlowLog, request, (long)microseconds);
+        }
+
+        if (request.ByteCount >= _server.LargeRequestLog.Threshold)
+        {
+            Log(_server.LargeRequestLog, request, request.ByteCount);
         }
 
         FeedMonitors(request);
@@ -156,13 +184,13 @@ internal sealed class CallRecorder(RedisConnection connection)
     }
 
     // The primary endpoint stands for the leader, so it also shows the commands of the leader's own clients.
-    private void AddToSlowLog(Arguments request, long ticks)
+    private void Log(CommandLog log, Arguments request, long value)
     {
         var endpoint = connection.Endpoint ?? (_server.Status.IsLeader ? ProxyEndpoint.Primary : null);
-        var entry = _server.SlowLog.Add(request, ticks, connection.RemoteAddress, connection.Name, endpoint);
+        var entry = log.Add(request, value, connection.RemoteAddress, connection.Name, endpoint);
         if (endpoint is not null)
         {
-            _server.Queries.Tell(SlowLog.CopyNotice, entry);
+            _server.Queries.Tell(CommandLog.CopyNotice, entry);
         }
     }
 }

@@ -57,6 +57,7 @@ internal sealed class ClientReads(RedisConnection connection)
 
             // If a later write of this term is committed, no other leader had been elected when the read ran.
             connection.Relay?.Record(detached, connection.Calls.Current, connection.Replies.IsResp3);
+            connection.Calls.OnReply(detached);
             connection.Replies.Add(new UnconfirmedRead(this, detached, confirmation, ticket.LeaderTerm));
         }
         else
@@ -210,6 +211,7 @@ internal sealed class ClientReads(RedisConnection connection)
         }
         else
         {
+            connection.Calls.OnReply(reply);
             connection.Replies.Add(new UnconfirmedRead(this, reply, confirmation));
         }
     }

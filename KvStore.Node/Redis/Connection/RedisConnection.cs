@@ -121,6 +121,9 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// <inheritdoc/>
     public bool IsNoTouch { get; set; }
 
+    /// <summary>Whether the client has sent <c>CLIENT CAPA redirect</c>.</summary>
+    public bool FollowsRedirects { get; set; }
+
     /// <summary>The client library's version, set by <c>CLIENT SETINFO</c>.</summary>
     public string LibraryVersion { get; set; } = "";
 

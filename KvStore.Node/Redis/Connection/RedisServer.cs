@@ -60,7 +60,11 @@ internal sealed record RedisServer(
     /// <summary>The IDs of the peers that are connected, but announced as down because they send nothing.</summary>
     public IReadOnlyList<string> SilentPeers { get; set; } = [];
 
-    public SlowLog SlowLog { get; } = new(Options.NodeId, Clock, Time);
+    public CommandLog SlowLog { get; } = new(CommandLogKind.Slow, Options.NodeId, Clock);
+
+    public CommandLog LargeRequestLog { get; } = new(CommandLogKind.LargeRequest, Options.NodeId, Clock);
+
+    public CommandLog LargeReplyLog { get; } = new(CommandLogKind.LargeReply, Options.NodeId, Clock);
 
     public MonitorFeed Monitors { get; } = new(PubSub, Queries, Time);
 
@@ -104,6 +108,13 @@ internal sealed record RedisServer(
 
     /// <summary>The parameters that clients have set with <c>CONFIG SET</c>, for this node or for all.</summary>
     public ConcurrentDictionary<string, string> ConfigOverrides { get; } = [];
+
+    public CommandLog GetLog(CommandLogKind kind) => kind switch
+    {
+        CommandLogKind.LargeRequest => LargeRequestLog,
+        CommandLogKind.LargeReply => LargeReplyLog,
+        _ => SlowLog,
+    };
 
     /// <summary>Returns the error for a write on a follower.</summary>
     public string FormatReadOnlyError(string leaderId)

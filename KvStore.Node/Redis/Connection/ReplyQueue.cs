@@ -140,6 +140,7 @@ internal sealed class ReplyQueue(
         // CLIENT REPLY does not suppress pushes or subscription confirmations.
         var isSuppressed = _suppressedCommands > 0 && reply.Kind is not (ReplyKind.Push or ReplyKind.Sequence);
         _relay?.Record(reply, calls.Current, IsResp3);
+        calls.OnReply(reply);
         if (_pending.Count == 0)
         {
             Write(reply, isSuppressed, CurrentPosition, calls.Current);
@@ -201,6 +202,11 @@ internal sealed class ReplyQueue(
             }
 
             reply = withheld;
+        }
+
+        if (command is SubmittedCommand submitted)
+        {
+            calls.RecordLateReply(call, submitted.Request, reply);
         }
 
         Write(reply, isSuppressed, position, call);

@@ -20,6 +20,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     private readonly RedisConnection _connection;
     private readonly DataHandler _handler;
     private readonly Arguments _request;
+    private readonly bool _isRedirected; // Whether a follower replies with REDIRECT in place of READONLY.
     private readonly int _database;
     private readonly bool _isWrite;
     private readonly bool _isResp3;
@@ -56,6 +57,8 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         _request = request;
         _database = connection.Database;
         _isWrite = isWrite;
+        _isRedirected = connection is { FollowsRedirects: true, Server.Shards: null }
+            && name is not ("acl" or "config");
         _isResp3 = connection.Replies.IsResp3;
         _relayedRequest = connection.Relay?.CurrentRequest ?? default;
         _replyCharge = new MemoryCharge(connection.Account, MemoryUse.Commands);
@@ -84,6 +87,9 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     public Task Completion => _pending.Completion;
 
     public long Bytes => _pending.RequestBytes;
+
+    /// <summary>The request; empty if the handler has no use for it.</summary>
+    public Arguments Request => _request;
 
     /// <summary>The memory that the request occupies.</summary>
     public long RequestMemoryBytes { private get; init; }
@@ -373,5 +379,11 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         }
     }
 
-    private Reply CreateReadOnlyError(string leaderId) => Reply.Error(_connection.Server.FormatReadOnlyError(leaderId));
+    private Reply CreateReadOnlyError(string leaderId)
+    {
+        var server = _connection.Server;
+        return Reply.Error(_isRedirected && server.Peers.Find(leaderId)?.RedisUrl is { } leader
+            ? $"REDIRECT {leader.IdnHost}:{leader.Port}"
+            : server.FormatReadOnlyError(leaderId));
+    }
 }

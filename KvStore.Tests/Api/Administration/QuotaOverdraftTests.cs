@@ -30,6 +30,7 @@ public sealed class QuotaOverdraftTests : IAsyncLifetime
     [InlineData("RENAME NUMBER TEXT")]
     [InlineData("LMOVE list TEXT LEFT LEFT")]
     [InlineData("BLMOVE list TEXT LEFT LEFT 0")]
+    [InlineData("LMOVEM list TEXT LEFT LEFT COUNT 1 BULK")]
     [InlineData("SMOVE set TEXT NUMBER")]
     [InlineData("XREADGROUP GROUP group TEXT NOACK STREAMS stream >")]
     [InlineData("XCLAIM stream group TEXT 0 NUMBER FORCE JUSTID")]

@@ -33,6 +33,7 @@ public sealed class IdleTimeTests : IDisposable
     [InlineData("SETNX k w")]
     [InlineData("MSETEX 1 k w NX")]
     [InlineData("DELEX k IFEQ w")]
+    [InlineData("DELIFEQ k w")]
     [InlineData("EXPIRE k 900 XX")]
     [InlineData("RENAMENX k other")]
     [InlineData("COPY other k")]

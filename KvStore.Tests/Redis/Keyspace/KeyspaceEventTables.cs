@@ -376,6 +376,27 @@ public static class KeyspaceEventTables
         },
     };
 
+    /// <summary>The rows for commands that Redis 8.8 lacks, as Redis 8.10.5 and Valkey 9.1 have them.</summary>
+    public static TheoryData<string, string, string> Later => new()
+    {
+        {
+            "Later commands",
+            "EA",
+            """
+            RPUSH l a b c → rpush l
+            LMOVEM l l LEFT RIGHT COUNT 3 BULK → lpop l, rpush l
+            LMOVEM l m LEFT LEFT EXACTLY 4 OBO →
+            LMOVEM l m LEFT LEFT COUNT 2 OBO → lpush m, lpop l
+            BLMOVEM l m RIGHT RIGHT 0 → rpush m, rpop l, del l
+            SET s v → set s
+            DELIFEQ s w →
+            DELIFEQ s v → del s
+            HSETEX h XX FIELDS 1 a 1 →
+            HSETEX h NX EX 100 FIELDS 1 a 1 → hset h, hexpire h
+            """
+        },
+    };
+
     /// <summary>Splits a table into rows. The arrow can start a line of its own.</summary>
     public static IEnumerable<(string[] Steps, string Events)> Parse(string table) => table
         .ReplaceLineEndings("\n")

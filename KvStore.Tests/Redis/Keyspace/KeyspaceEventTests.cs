@@ -13,6 +13,7 @@ public sealed class KeyspaceEventTests
 
     [Theory]
     [MemberData(nameof(KeyspaceEventTables.All), MemberType = typeof(KeyspaceEventTables))]
+    [MemberData(nameof(KeyspaceEventTables.Later), MemberType = typeof(KeyspaceEventTables))]
     public void Commands_have_these_events(string subject, string setting, string table)
     {
         using var store = new CommandHarness();
@@ -30,6 +31,7 @@ public sealed class KeyspaceEventTests
     public void Every_write_command_has_a_row_with_events()
     {
         var words = KeyspaceEventTables.All
+            .Concat(KeyspaceEventTables.Later)
             .SelectMany(row => KeyspaceEventTables.Parse(row.Data.Item3))
             .Where(row => row is { Steps.Length: 1, Events.Length: > 0 })
             .SelectMany(row => row.Steps[0].Split(' ', '\''));

@@ -32,6 +32,7 @@ public sealed class ComplexityTests(SizedStores stores) : IClassFixture<SizedSto
         GET @name; MGET @name e000001; STRLEN @name; GETRANGE @name 0 1; SUBSTR @name 0 1; DIGEST @name
         SET @name v; SET zset v; SETNX new v; SETEX @name 9 v; PSETEX @name 9 v; MSET @name v new v; MSETNX new v
         MSETEX 1 @name v EX 9; GETSET @name v; GETDEL @name; GETEX @name PERSIST; DELEX @name IFEQ 1; LCS @name e000001
+        DELIFEQ @name 1
         APPEND @name v; SETRANGE @name 1 v; INCR @name; DECR @name; INCRBY @name 2; DECRBY @name 2; INCRBYFLOAT @name 2
         INCREX @name; GETBIT @name 1; SETBIT @name 1 1; BITCOUNT @name; BITPOS @name 1; BITOP NOT new @name
         BITFIELD @name INCRBY u8 0 1; BITFIELD_RO @name GET u8 0; PFADD new a; PFCOUNT new; PFMERGE new other
@@ -57,10 +58,12 @@ public sealed class ComplexityTests(SizedStores stores) : IClassFixture<SizedSto
         LMPOP 1 list LEFT; LMOVE list gaps LEFT RIGHT; RPOPLPUSH list list; BLPOP list 0; BRPOP list 0
         BLMPOP 0 1 list RIGHT; BLMOVE list new RIGHT LEFT 0; BRPOPLPUSH list new 0; LTRIM list 2 -3; LTRIM gaps 2 -3
         LPOS list e000005; LREM list 1 e000005; LINSERT list BEFORE e000005 v
+        LMOVEM list gaps LEFT RIGHT COUNT 5 BULK; BLMOVEM gaps gaps RIGHT LEFT 0 EXACTLY 5 OBO
 
         SADD set new; SREM set @name; SISMEMBER set @name; SMISMEMBER set @name other; SCARD set; SMOVE set few @name
         SSCAN set 0; SINTER set few; SINTERSTORE new set few; SINTERCARD 2 set few; SDIFF few set
         SDIFFSTORE new few set; SRANDMEMBER set; SRANDMEMBER set 5; SRANDMEMBER set -5; SPOP set; SPOP set 5
+        SUNIONCARD 2 few set LIMIT 9; SDIFFCARD 2 few set; SDIFFCARD 2 set few LIMIT 9
 
         ZADD zset 1 @name; ZINCRBY zset 1 @name; ZREM zset @name; ZSCORE zset @name; ZMSCORE zset @name other
         ZCARD zset; ZSCAN zset 0; ZPOPMIN zset; ZPOPMAX zset 5; ZMPOP 1 zset MIN; BZPOPMIN zset 0; BZPOPMAX zset 0

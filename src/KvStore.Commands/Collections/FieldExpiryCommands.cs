@@ -70,17 +70,19 @@ internal static class FieldExpiryCommands
     }
 
     /// <summary>
-    /// <c>HSETEX key [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-seconds | PXAT unix-milliseconds | KEEPTTL]
-    /// FIELDS numfields field value [field value ...]</c>
+    /// <c>HSETEX key [NX | XX] [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-seconds | PXAT unix-milliseconds |
+    /// KEEPTTL] FIELDS numfields field value [field value ...]</c>. Valkey's <c>NX</c> and <c>XX</c> concern the key.
     /// </summary>
     private static Reply HSetEx(Transaction txn, Arguments request)
     {
         var expiry = new ExpiryOption(txn, request, keyword: "KEEPTTL");
         bool? mustExist = null; // True for FXX, false for FNX.
+        bool? keyMustExist = null; // True for XX, false for NX.
         var fieldIndexes = ParseFieldsAndOptions(
             request, start: 2, argumentsPerField: 2, InvalidFieldCount, ParseOption);
         var hash = RedisHash.FindOrCreate(txn, request[1]);
-        if (mustExist is not null && fieldIndexes.Any(index => Exists(request[index]) != mustExist))
+        if ((keyMustExist is not null && (hash.Count > 0) != keyMustExist)
+            || (mustExist is not null && fieldIndexes.Any(index => Exists(request[index]) != mustExist)))
         {
             return 0;
         }
@@ -119,6 +121,13 @@ internal static class FieldExpiryCommands
 
         int? ParseOption(int index)
         {
+            if (request.Is(index, "NX"u8) || request.Is(index, "XX"u8))
+            {
+                CommandException.ThrowIf(keyMustExist == request.Is(index, "NX"u8));
+                keyMustExist = request.Is(index, "XX"u8);
+                return 1;
+            }
+
             if (!request.Is(index, "FNX"u8) && !request.Is(index, "FXX"u8))
             {
                 return expiry.Parse(index);

@@ -19,6 +19,8 @@ internal static class ListPopCommands
         new("lmpop", arity: -4, Write, AclCategories.List, KeySpec.Counted(countIndex: 1, KeyAccess.ReadWrite),
             (txn, request) => MultiPop(txn, request, numKeysIndex: 1)),
         new("lmove", arity: 5, Write | DenyOom, AclCategories.List, SourceAndDestination, LMove),
+        new("lmovem", arity: -5, Write | DenyOom, AclCategories.List, SourceAndDestination,
+            (txn, request) => MoveMany(txn, request, optionIndex: 5)),
         new("rpoplpush", arity: 3, Write | DenyOom, AclCategories.List, SourceAndDestination, RPopLPush),
         new BlockingCommand("blpop", arity: -3, Write, AclCategories.List, KeySpec.Range(1, -2, KeyAccess.ReadWrite),
             (txn, request) => PopFromAnyKey(txn, request, isLeft: true), WaitForAnyKey),
@@ -28,6 +30,8 @@ internal static class ListPopCommands
             KeySpec.Counted(countIndex: 2, KeyAccess.ReadWrite),
             (txn, request) => MultiPop(txn, request, numKeysIndex: 2), WaitForCountedKeys),
         new BlockingCommand("blmove", arity: 6, Write, AclCategories.List, SourceAndDestination, LMove, WaitForSource),
+        new BlockingCommand("blmovem", arity: -6, Write, AclCategories.List, SourceAndDestination,
+            (txn, request) => MoveMany(txn, request, optionIndex: 6), WaitForElements),
         new BlockingCommand("brpoplpush", arity: 4, Write, AclCategories.List,
             SourceAndDestination, RPopLPush, WaitForSource),
     ];
@@ -45,6 +49,9 @@ internal static class ListPopCommands
     private static KeyWait WaitForCountedKeys(Arguments request) => KeyWait.ForCountedKeys(DataType.List, request);
 
     private static KeyWait WaitForSource(Arguments request) => KeyWait.ForKeys(DataType.List, request, 1);
+
+    private static KeyWait WaitForElements(Arguments request) =>
+        new(DataType.List, [request[1]], KeyWait.ParseTimeout(request, 5));
 
     private static bool ParseIsLeft(Arguments request, int index) => request.GetChoice(index, "LEFT"u8, "RIGHT"u8);
 
@@ -94,6 +101,8 @@ internal static class ListPopCommands
 
     private static void NotifyPop(RedisList list, bool isLeft) => list.Collection.Notify(isLeft ? "lpop" : "rpop");
 
+    private static void NotifyPush(RedisList list, bool isLeft) => list.Collection.Notify(isLeft ? "lpush" : "rpush");
+
     private static Reply PopElements(RedisList list, long count, bool isLeft)
     {
         count = Math.Min(count, list.Count);
@@ -114,17 +123,67 @@ internal static class ListPopCommands
             return Reply.Null;
         }
 
+        var destination = OpenDestination(txn, request, source);
+        var element = source.Pop(fromLeft);
+        destination.Push(element, toLeft);
+        NotifyPush(destination, toLeft);
+        source.Collection.MarkModified(); // In a rotation, the first event has saved both changes.
+        NotifyPop(source, fromLeft);
+        return element;
+    }
+
+    /// <summary>
+    /// <c>LMOVEM source destination LEFT | RIGHT LEFT | RIGHT [COUNT | EXACTLY count OBO | BULK]</c>. <c>BLMOVEM</c>
+    /// has a timeout before the option. <c>OBO</c> moves the elements one by one, and <c>BULK</c> keeps their order.
+    /// </summary>
+    private static Reply MoveMany(Transaction txn, Arguments request, int optionIndex)
+    {
+        var fromLeft = ParseIsLeft(request, 3);
+        var toLeft = ParseIsLeft(request, 4);
+        var hasOption = request.Count > optionIndex;
+        CommandException.ThrowIf(hasOption && request.Count != optionIndex + 3);
+        var isExact = hasOption && request.GetChoice(optionIndex, "EXACTLY"u8, "COUNT"u8);
+        var count = request.GetOptionalInteger(optionIndex + 1, CommandException.InvalidCount, min: 1) ?? 1;
+        var keepsOrder = hasOption && request.GetChoice(optionIndex + 2, "BULK"u8, "OBO"u8);
+        if (RedisList.Find(txn, request[1]) is not { } source || (isExact && source.Count < count))
+        {
+            return Reply.NullArray;
+        }
+
+        var destination = OpenDestination(txn, request, source);
+        count = Math.Min(count, source.Count);
+        List<ReadOnlyMemory<byte>> elements = [.. source.Scan(0, count, !fromLeft).Select(row => row.Value)];
+        source.Trim(fromLeft ? count : 0, source.Count - count);
+        if (keepsOrder && fromLeft == toLeft)
+        {
+            elements.Reverse();
+        }
+
+        elements.ForEach(element => destination.Push(element, toLeft));
+
+        // Unlike LMOVE, Redis's LMOVEM reports the pop of a rotation first.
+        if (destination == source)
+        {
+            NotifyPop(source, fromLeft);
+            source.Collection.MarkModified();
+            NotifyPush(source, toLeft);
+        }
+        else
+        {
+            NotifyPush(destination, toLeft);
+            NotifyPop(source, fromLeft);
+        }
+
+        // The reply lists the elements as they stand in the destination.
+        return Reply.Array((toLeft ? Enumerable.Reverse(elements) : elements).Select(element => (Reply)element));
+    }
+
+    private static RedisList OpenDestination(Transaction txn, Arguments request, RedisList source)
+    {
         // Unlike in Redis, a move works above the quota, so that the workers of a reliable queue can drain it.
         txn.Growth.IsAddingData = false;
 
         // A rotation must use one RedisList for both ends, because each instance has its own copy of the metadata.
-        var isRotation = request[1].Span.SequenceEqual(request[2].Span);
-        var destination = isRotation ? source : RedisList.FindOrCreate(txn, request[2]);
-        var element = source.Pop(fromLeft);
-        destination.Push(element, toLeft);
-        destination.Collection.Notify(toLeft ? "lpush" : "rpush");
-        source.Collection.MarkModified(); // In a rotation, the first event has saved both changes.
-        NotifyPop(source, fromLeft);
-        return element;
+        return request[1].Span.SequenceEqual(request[2].Span) ? source : RedisList.FindOrCreate(txn, request[2]);
     }
 }

@@ -35,7 +35,12 @@ internal static class SetAlgebraCommands
             (txn, request) => StoreSet(txn, request, Operation.Intersection)),
         new("sdiffstore", arity: -3, Write | DenyOom, AclCategories.Set, DestinationAndSources,
             (txn, request) => StoreSet(txn, request, Operation.Difference)),
-        new("sintercard", arity: -3, ReadOnly, AclCategories.Set, CountedSources, SInterCard),
+        new("sunioncard", arity: -3, ReadOnly, AclCategories.Set, CountedSources,
+            (txn, request) => CountSet(txn, request, Operation.Union)),
+        new("sintercard", arity: -3, ReadOnly, AclCategories.Set, CountedSources,
+            (txn, request) => CountSet(txn, request, Operation.Intersection)),
+        new("sdiffcard", arity: -3, ReadOnly, AclCategories.Set, CountedSources,
+            (txn, request) => CountSet(txn, request, Operation.Difference)),
         new("zunion", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources,
             (txn, request) => CombineSortedSets(txn, request, Operation.Union, isStore: false)),
         new("zinter", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources,
@@ -51,21 +56,33 @@ internal static class SetAlgebraCommands
         new("zintercard", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources, ZInterCard),
     ];
 
-    /// <summary><c>SINTERCARD numkeys key [key ...] [LIMIT limit]</c></summary>
-    private static Reply SInterCard(Transaction txn, Arguments request)
+    /// <summary>
+    /// <c>SINTERCARD numkeys key [key ...] [LIMIT limit]</c>, and likewise <c>SDIFFCARD</c> and <c>SUNIONCARD</c>. The
+    /// latter also has <c>APPROX</c>, which allows an estimate, and gets the exact count too.
+    /// </summary>
+    private static Reply CountSet(Transaction txn, Arguments request, Operation operation)
     {
         var keys = request.GetKeys(
             1, CommandException.InvalidNumKeys, "ERR Number of keys can't be greater than number of args");
-        var limit = ParseLimit(request, keys.Length);
-        txn.Budget.IsSearching = true;
-        return Intersect(FindSets(txn, keys), Math.Max).Take(limit).Count();
+        var options = request.ParseOptions(
+            keys.Length + 2, operation == Operation.Union ? ["LIMIT 1", "APPROX"] : ["LIMIT 1"]);
+        var limit = ParseLimit(options);
+        var sets = FindSets(txn, keys);
+        txn.Budget.IsSearching = operation == Operation.Intersection; // The others keep the members that they scan.
+
+        // Union reads all members before it returns the first, whatever the limit.
+        var members = operation == Operation.Union
+            ? sets.SelectMany(set => set.Members()).Select(member => member.Member)
+                .Distinct<ReadOnlyMemory<byte>>(KeyComparer.Instance)
+            : Combine(operation, sets, Math.Max).Select(member => member.Member);
+        return members.Take(limit).Count();
     }
 
     /// <summary><c>ZINTERCARD numkeys key [key ...] [LIMIT limit]</c></summary>
     private static Reply ZInterCard(Transaction txn, Arguments request)
     {
         var operands = FindCountedOperands(txn, request, numKeysIndex: 1);
-        var limit = ParseLimit(request, operands.Length);
+        var limit = ParseLimit(request.ParseOptions(operands.Length + 2, "LIMIT 1"));
         txn.Budget.IsSearching = true;
         return Intersect(operands, Math.Max).Take(limit).Count();
     }
@@ -74,9 +91,8 @@ internal static class SetAlgebraCommands
     private static Reply GetSet(Transaction txn, Arguments request, Operation operation) =>
         Reply.Array(CombineSets(txn, request.Rest, operation).Select(member => (Reply)member.Member)).As(ReplyKind.Set);
 
-    private static int ParseLimit(Arguments request, int keyCount)
+    private static int ParseLimit(RequestOptions options)
     {
-        var options = request.ParseOptions(keyCount + 2, "LIMIT 1");
         var limit = options.GetInteger("LIMIT", "ERR LIMIT can't be negative", min: 0) ?? 0;
         return limit == 0 ? int.MaxValue : int.CreateSaturating(limit);
     }

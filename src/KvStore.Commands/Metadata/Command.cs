@@ -191,8 +191,8 @@ public abstract class Command
             throw Subcommand.WrongArity(request);
         }
 
-        return fallback ?? throw (request.Count > subcommand?.MaxArity
-            ? Subcommand.TooManyArguments(request)
+        return fallback ?? throw (request.Count > subcommand?.MaxArity ? Subcommand.TooManyArguments(request)
+            : subcommand is { IsImplemented: true } ? Subcommand.WrongArity(request)
             : Subcommand.Unknown(request));
     }
 

@@ -65,7 +65,8 @@ public sealed record KeyWait(DataType? Type, IEnumerable<ReadOnlyMemory<byte>> K
         return Reply.NullArray;
     }
 
-    private static TimeSpan ParseTimeout(Arguments request, int index)
+    /// <summary>Parses a timeout in seconds.</summary>
+    internal static TimeSpan ParseTimeout(Arguments request, int index)
     {
         var isNumber = Score.TryParse(request[index].Span, out var seconds);
         CommandException.ThrowIf(!isNumber || !double.IsFinite(seconds), "ERR timeout is not a float or out of range");

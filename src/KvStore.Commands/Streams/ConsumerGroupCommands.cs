@@ -152,8 +152,8 @@ internal static class ConsumerGroupCommands
     }
 
     /// <summary>
-    /// <c>XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] STREAMS key
-    /// [key ...] id [id ...]</c>
+    /// <c>XREADGROUP GROUP group consumer [COUNT count] [MAXCOUNT count] [MAXSIZE bytes] [BLOCK milliseconds]
+    /// [CLAIM min-idle-time] [NOACK] STREAMS key [key ...] id [id ...]</c>
     /// </summary>
     private static Reply XReadGroup(Transaction txn, Arguments request)
     {
@@ -169,9 +169,11 @@ internal static class ConsumerGroupCommands
             positions.Add((key, id.Span is [(byte)'>'] ? StreamId.Max : StreamArguments.ParseId(id)));
         }
 
-        var quota = new DeliveryQuota(txn, read.Group, read.Consumer);
-        return StreamReplies.FormatStreams(
-            positions.ConvertAll(position => ReadStream(txn, read, quota, position.Key, position.AfterId)));
+        var limit = read.CreateLimit();
+        var quota = new DeliveryQuota(txn, read.Group, read.Consumer, limit);
+        return StreamReplies.FormatStreams(positions
+            .TakeWhile(_ => limit?.IsReached != true)
+            .Select(position => ReadStream(txn, read, quota, position.Key, position.AfterId)));
     }
 
     private static RedisStream GetStream(Transaction txn, ReadOnlyMemory<byte> key) =>
@@ -226,7 +228,7 @@ internal static class ConsumerGroupCommands
             var firstId = group.LastDeliveredId.Next;
             foreach (var row in stream.Scan(firstId, StreamId.Max, count: count))
             {
-                if (!quota.TryAdd(row.Value, entries.Count))
+                if (!quota.TryAdd(StreamRow.GetId(row), row.Value, entries.Count))
                 {
                     break;
                 }
@@ -287,7 +289,7 @@ internal static class ConsumerGroupCommands
             .Select(item => (item.Id, Entry: stream.Get(item.Id), Pending: item.Entry))
             .Where(item => item.Entry is not null)
             .Take(int.CreateSaturating(read.Count))
-            .TakeWhile((item, index) => quota.TryAdd(item.Entry, index))
+            .TakeWhile((item, index) => quota.TryAdd(item.Id, item.Entry, index))
             .ToList();
         foreach (var (id, _, pending) in claimed)
         {
@@ -327,7 +329,7 @@ internal static class ConsumerGroupCommands
         var history = group.Pending.ScanConsumer(read.Consumer, afterId.Next)
             .Take(int.CreateSaturating(read.Count))
             .Select(item => (item.Id, Entry: stream.Get(item.Id), Pending: item.Entry))
-            .TakeWhile((item, index) => quota.TryAdd(item.Entry, index))
+            .TakeWhile((item, index) => quota.TryAdd(item.Id, item.Entry, index))
             .ToList();
         foreach (var (id, entry, pending) in history)
         {

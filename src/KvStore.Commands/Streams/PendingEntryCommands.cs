@@ -189,7 +189,7 @@ internal static class PendingEntryCommands
             var resultCount = claimed.Count + deletedIds.Count;
             var isDone = scanned == maxScanned || resultCount == count;
             var found = isDone ? null : stream.Get(id);
-            if (isDone || !quota.TryAdd(found, scanned))
+            if (isDone || !quota.TryAdd(id, found, scanned))
             {
                 nextStart = id;
                 break;

@@ -107,7 +107,10 @@ internal static class StreamCommands
         return Reply.Ok;
     }
 
-    /// <summary><c>XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]</c></summary>
+    /// <summary>
+    /// <c>XREAD [COUNT count] [MAXCOUNT count] [MAXSIZE bytes] [BLOCK milliseconds] STREAMS key [key ...] id
+    /// [id ...]</c>
+    /// </summary>
     private static Reply XRead(Transaction txn, Arguments request)
     {
         var read = StreamReadRequest.Parse(request, isGroup: false);
@@ -163,12 +166,15 @@ internal static class StreamCommands
 
     private static bool IsRelativeId(ReadOnlyMemory<byte> id) => id.Span is [(byte)'$' or (byte)'+'];
 
-    private static Reply ReadStreams(Transaction txn, StreamReadRequest read, ReadOnlyMemory<byte>[] ids) =>
-        StreamReplies.FormatStreams(Enumerable.Range(0, read.Streams.Count).Select(i =>
-            (read.Streams[i].Key, ReadStream(txn, read.Streams[i].Key, ref ids[i], read.Count), IsHistory: false)));
+    private static Reply ReadStreams(Transaction txn, StreamReadRequest read, ReadOnlyMemory<byte>[] ids)
+    {
+        var limit = read.CreateLimit();
+        return StreamReplies.FormatStreams(read.Streams.Select((stream, i) =>
+            (stream.Key, ReadStream(txn, stream.Key, ref ids[i], read.Count, limit), IsHistory: false)));
+    }
 
     private static Reply ReadStream(
-        Transaction txn, ReadOnlyMemory<byte> key, ref ReadOnlyMemory<byte> idText, long count)
+        Transaction txn, ReadOnlyMemory<byte> key, ref ReadOnlyMemory<byte> idText, long count, StreamReadLimit? limit)
     {
         var stream = RedisStream.Find(txn, key);
         CommandException.ThrowIf(
@@ -176,7 +182,7 @@ internal static class StreamCommands
             "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.");
         if (idText.Span is [(byte)'+'] && stream?.Count > 0)
         {
-            return StreamReplies.FormatRange(stream, StreamId.Min, StreamId.Max, isReverse: true, count: 1);
+            return StreamReplies.FormatRange(stream, StreamId.Min, StreamId.Max, isReverse: true, count: 1, limit);
         }
 
         if (txn.HasCacheMiss)
@@ -193,6 +199,6 @@ internal static class StreamCommands
         var afterId = StreamArguments.ParseId(idText);
         return stream is null || afterId == StreamId.Max
             ? Array.Empty<Reply>()
-            : StreamReplies.FormatRange(stream, afterId.Next, StreamId.Max, isReverse: false, count);
+            : StreamReplies.FormatRange(stream, afterId.Next, StreamId.Max, isReverse: false, count, limit);
     }
 }

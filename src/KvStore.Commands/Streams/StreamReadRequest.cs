@@ -11,6 +11,8 @@ namespace KvStore.Commands;
 /// <param name="NoAck">Whether entries are delivered without becoming pending.</param>
 /// <param name="Streams">Each key with the unparsed ID after which to read.</param>
 /// <param name="ClaimMinIdleMs">How long a pending entry must be idle to be claimed, or null to claim none.</param>
+/// <param name="MaxCount">See <see cref="StreamReadLimit"/>.</param>
+/// <param name="MaxBytes">See <see cref="StreamReadLimit"/>.</param>
 internal sealed record StreamReadRequest(
     bool IsGroupRead,
     long? BlockMs,
@@ -19,7 +21,9 @@ internal sealed record StreamReadRequest(
     ReadOnlyMemory<byte> Consumer,
     bool NoAck,
     List<(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Id)> Streams,
-    long? ClaimMinIdleMs)
+    long? ClaimMinIdleMs,
+    long? MaxCount,
+    long? MaxBytes)
 {
     // A blocked client with CLAIM looks for idle entries this many times per min-idle-time, but not too often.
     private const int ClaimRetriesPerIdleTime = 4;
@@ -31,8 +35,8 @@ internal sealed record StreamReadRequest(
     private const string UnbalancedGroupRead =
         "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified.";
 
-    private static readonly string[] ReadOptions = ["COUNT 1", "BLOCK 1"];
-    private static readonly string[] GroupReadOptions = ["COUNT 1", "BLOCK 1", "GROUP 2", "NOACK", "CLAIM 1"];
+    private static readonly string[] ReadOptions = ["COUNT 1", "BLOCK 1", "MAXCOUNT 1", "MAXSIZE 1"];
+    private static readonly string[] GroupReadOptions = [.. ReadOptions, "GROUP 2", "NOACK", "CLAIM 1"];
 
     /// <summary>Returns the keys, which are the first half of the arguments after <c>STREAMS</c>.</summary>
     public static IEnumerable<ReadOnlyMemory<byte>> FindKeys(Arguments request, bool isGroup)
@@ -66,12 +70,21 @@ internal sealed record StreamReadRequest(
             streams.Add((request[i], request[i + keyCount]));
         }
 
-        var count = options.GetInteger("COUNT") is long limit and > 0 ? limit : long.MaxValue;
+        var maxCount = options.GetInteger("MAXCOUNT");
+        var maxBytes = options.GetInteger("MAXSIZE");
+        CommandException.ThrowIf(maxCount <= 0, "ERR MAXCOUNT must be a positive integer");
+        CommandException.ThrowIf(maxBytes <= 0, "ERR MAXSIZE must be a positive integer");
+        var count = options.GetInteger("COUNT") is long limit and > 0 ? limit : maxCount ?? long.MaxValue;
+        CommandException.ThrowIf(maxCount < count, "ERR MAXCOUNT must be greater than or equal to COUNT");
         var claimMinIdleMs = options.GetInteger("CLAIM", "ERR min-idle-time is not an integer or out of range");
         CommandException.ThrowIf(claimMinIdleMs < 0, "ERR min-idle-time must be a positive integer");
+        var isNoAck = options.Has("NOACK");
         return new StreamReadRequest(
-            isGroup, blockMs, count, group, consumer, options.Has("NOACK"), streams, claimMinIdleMs);
+            isGroup, blockMs, count, group, consumer, isNoAck, streams, claimMinIdleMs, maxCount, maxBytes);
     }
+
+    /// <summary>Creates the limit for one execution; null if the request has none.</summary>
+    public StreamReadLimit? CreateLimit() => (MaxCount ?? MaxBytes) is null ? null : new(MaxCount, MaxBytes);
 
     /// <summary>Returns the unparsed IDs in a new array.</summary>
     public ReadOnlyMemory<byte>[] CopyIds() => [.. Streams.Select(stream => stream.Id)];

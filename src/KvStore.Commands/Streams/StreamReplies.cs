@@ -55,7 +55,8 @@ internal static class StreamReplies
     }
 
     /// <summary>Reads the entries in an inclusive ID range into an array of ID and fields pairs.</summary>
-    public static Reply FormatRange(RedisStream stream, StreamId from, StreamId to, bool isReverse, long count)
+    public static Reply FormatRange(
+        RedisStream stream, StreamId from, StreamId to, bool isReverse, long count, StreamReadLimit? limit = null)
     {
         var capacity = (int)Math.Min(Math.Min(count, stream.Count), MaxInitialEntries);
         Reply[] items = [];
@@ -64,6 +65,11 @@ internal static class StreamReplies
         var idOffset = 0;
         foreach (var row in stream.Scan(from, to, isReverse, count))
         {
+            if (limit?.TryAdd(StreamRow.GetId(row), row.Value) == false)
+            {
+                break;
+            }
+
             if (itemCount == items.Length)
             {
                 Array.Resize(ref items, Math.Max(capacity, 2 * itemCount));

@@ -5,7 +5,7 @@ using static KvStore.Commands.CommandFlags;
 namespace KvStore.Commands;
 
 /// <summary>
-/// The conditional string writes of Redis 8, and <c>DIGEST</c>, whose result their conditions can compare with.
+/// The conditional string writes of Redis 8 and Valkey 9, and <c>DIGEST</c>, whose result a condition can compare with.
 /// </summary>
 internal static class ConditionalStringCommands
 {
@@ -13,6 +13,7 @@ internal static class ConditionalStringCommands
     [
         new("digest", arity: 2, ReadOnly | Fast, AclCategories.String, KeySpec.One(KeyAccess.Read), Digest),
         new("delex", arity: -2, Write | Fast, AclCategories.String, KeySpec.One(KeyAccess.Write), DelEx),
+        new("delifeq", arity: 3, Write | Fast, AclCategories.String, KeySpec.One(KeyAccess.Write), DelIfEq),
         new("msetex", arity: -4, Write | DenyOom, AclCategories.String,
             KeySpec.Counted(countIndex: 1, KeyAccess.Write) with { Step = 2 }, MSetEx),
     ];
@@ -42,6 +43,14 @@ internal static class ConditionalStringCommands
         }
 
         return txn.Delete(request[1]) ? 1 : 0;
+    }
+
+    /// <summary><c>DELIFEQ key value</c>, which is Valkey's form of <c>DELEX key IFEQ value</c>.</summary>
+    private static Reply DelIfEq(Transaction txn, Arguments request)
+    {
+        var value = txn.Read(request[1].Span, DataType.String).Value;
+        var condition = new ValueCondition(request[2], IsDigest: false, RequiresMatch: true);
+        return condition.IsMet(value) && txn.Delete(request[1]) ? 1 : 0;
     }
 
     /// <summary>

@@ -128,7 +128,8 @@ internal sealed class ShardCommand : ClusterCommand
         }
 
         var settings = client.ExecuteOrThrow(
-            "CONFIG", "GET", "maxmemory*", "notify-keyspace-events", "slowlog-*", "tcp-keepalive", "timeout").Items!;
+            "CONFIG", "GET", "maxmemory*", "notify-keyspace-events", "slowlog-*", "commandlog-*large*", "tcp-keepalive",
+            "timeout").Items!;
         foreach (var setting in settings.Chunk(2))
         {
             items[$"setting {setting[0].ToText()}"] = $"'{setting[1].ToText()}'";

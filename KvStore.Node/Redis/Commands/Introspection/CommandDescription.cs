@@ -48,7 +48,8 @@ internal sealed class CommandDescription
         ("no_multi", CommandFlags.None, "sync"),
         ("movablekeys", CommandFlags.MovableKeys, ""),
         ("allow_busy", CommandFlags.None,
-            "auth discard function|kill function|stats hello multi quit replconf reset script|kill unwatch watch"),
+            "auth client|capa discard function|kill function|stats hello multi quit replconf reset script|kill unwatch "
+            + "watch"),
     ];
 
     private CommandDescription(

@@ -16,18 +16,18 @@ internal static class KeyFlags
         ("OW update",
             "bitop copy georadius georadiusbymember geosearchstore mset msetex psetex rename restore restore-asking "
             + "sdiffstore set setex sinterstore sort sunionstore zdiffstore zinterstore zrangestore zunionstore"),
-        ("RM delete", "del unlink"),
+        ("RM delete", "del delifeq unlink"),
         ("RW access", "pfcount"),
         ("RW access delete",
-            "blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin getdel hgetdel lmove lmpop lpop rename "
-            + "renamenx rpop rpoplpush smove spop zmpop zpopmax zpopmin"),
+            "blmove blmovem blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin getdel hgetdel lmove lmovem lmpop "
+            + "lpop rename renamenx rpop rpoplpush smove spop zmpop zpopmax zpopmin"),
         ("RW access insert", "pfmerge"),
         ("RW delete",
             "delex hdel lrem ltrim srem xautoclaim xdel xdelex xgroup|delconsumer xgroup|destroy xtrim zrem "
             + "zremrangebylex zremrangebyrank zremrangebyscore"),
         ("RW insert",
-            "append blmove brpoplpush hsetnx linsert lmove lpush lpushx pfadd rpoplpush rpush rpushx sadd smove "
-            + "xgroup|create xgroup|createconsumer"),
+            "append blmove blmovem brpoplpush hsetnx linsert lmove lmovem lpush lpushx pfadd rpoplpush rpush rpushx "
+            + "sadd smove xgroup|create xgroup|createconsumer"),
         ("RW update delete", "xackdel"),
     ];
 

@@ -28,6 +28,7 @@ internal static class ClientCommands
             {
                 IsNoMulti = true,
             },
+            new("capa", arity: -3, AclCategories.None, "CAPA <capability> ...", SetCapabilities),
             new("getname", arity: 2, AclCategories.None, "GETNAME", GetName),
             new("getredir", arity: 2, AclCategories.None, "GETREDIR", TrackingCommands.GetRedirect),
             new("id", arity: 2, AclCategories.None, "ID", (connection, _) => connection.Id),
@@ -96,6 +97,13 @@ internal static class ClientCommands
             connection.LibraryVersion = value;
         }
 
+        return Reply.Ok;
+    }
+
+    // A client lists all that it understands, so the capabilities that have no use here are no error.
+    private static Reply SetCapabilities(RedisConnection connection, Arguments request)
+    {
+        connection.FollowsRedirects |= request.Rest.Skip(1).Any(name => Ascii.EqualsIgnoreCase(name.Span, "redirect"));
         return Reply.Ok;
     }
 

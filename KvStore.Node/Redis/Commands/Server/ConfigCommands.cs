@@ -32,16 +32,24 @@ internal static class ConfigCommands
     // The parameters that each node has a value of. A client of an endpoint sets them for all nodes.
     private static readonly Dictionary<string, NodeParameter> NodeParameters = new()
     {
-        ["slowlog-log-slower-than"] = new(
-            _ => SlowLog.DefaultThresholdMicroseconds,
-            (server, microseconds) => server.SlowLog.SetThreshold(microseconds),
-            Min: int.MinValue),
-        ["slowlog-max-len"] = new(
-            _ => SlowLog.DefaultLength, (server, length) => server.SlowLog.SetLength(length), Max: SlowLog.MaxLength),
+        ["commandlog-large-reply-max-len"] = LogLength(CommandLogKind.LargeReply),
+        ["commandlog-large-request-max-len"] = LogLength(CommandLogKind.LargeRequest),
+        ["commandlog-reply-larger-than"] = LogThreshold(CommandLogKind.LargeReply, CommandLog.DefaultThresholdBytes),
+        ["commandlog-request-larger-than"] =
+            LogThreshold(CommandLogKind.LargeRequest, CommandLog.DefaultThresholdBytes),
+        ["slowlog-log-slower-than"] = LogThreshold(CommandLogKind.Slow, CommandLog.DefaultThresholdMicroseconds),
+        ["slowlog-max-len"] = LogLength(CommandLogKind.Slow),
         ["tcp-keepalive"] = new(
             options => options.Connections.KeepAliveSeconds, (server, seconds) => server.KeepAlive.Seconds = seconds),
         ["timeout"] = new(
             options => options.IdleTimeoutSeconds, (server, seconds) => server.IdleTimeoutSeconds = seconds),
+    };
+
+    // Valkey's names for two of those.
+    private static readonly Dictionary<string, string> Aliases = new()
+    {
+        ["commandlog-execution-slower-than"] = "slowlog-log-slower-than",
+        ["commandlog-slow-execution-max-len"] = "slowlog-max-len",
     };
 
     // The defaults of the parameters that clients may set per node, and that have no effect.
@@ -116,6 +124,14 @@ internal static class ConfigCommands
         }
     }
 
+    private static NodeParameter LogThreshold(CommandLogKind kind, int defaultValue) =>
+        new(_ => defaultValue, (server, threshold) => server.GetLog(kind).SetThreshold(threshold), Min: int.MinValue);
+
+    private static NodeParameter LogLength(CommandLogKind kind) => new(
+        _ => CommandLog.DefaultLength,
+        (server, length) => server.GetLog(kind).SetLength(length),
+        Max: CommandLog.MaxLength);
+
     private static Dictionary<string, string> GetImmutableParameters(RedisConnection connection) =>
         new(ImmutableParameters)
         {
@@ -138,8 +154,8 @@ internal static class ConfigCommands
             .Select(parameter => KeyValuePair.Create(parameter.Name, eviction.Format(parameter)))
             .Concat(GetImmutableParameters(connection))
             .Concat(MutableParameters)
-            .Concat(NodeParameters.ToDictionary(
-                parameter => parameter.Key, parameter => $"{parameter.Value.GetDefault(connection.Server.Options)}"))
+            .Concat(NodeParameters.Keys.Concat(Aliases.Keys).ToDictionary(
+                name => name, name => $"{NodeParameters[Resolve(name)].GetDefault(connection.Server.Options)}"))
             .Append(new(KeyspaceEventsParameter, KeyspaceEventSetting.Format(GetKeyspaceEvents(connection))));
         var budget = new MatchBudget(MatchBudget.BaseOperations);
         foreach (var (name, defaultValue) in parameters)
@@ -148,7 +164,7 @@ internal static class ConfigCommands
             if (patterns.Exists(pattern => Glob.IsMatch(pattern, text, budget)))
             {
                 fields.Add(name);
-                fields.Add(connection.Server.ConfigOverrides.GetValueOrDefault(name, defaultValue));
+                fields.Add(connection.Server.ConfigOverrides.GetValueOrDefault(Resolve(name), defaultValue));
             }
         }
 
@@ -169,12 +185,12 @@ internal static class ConfigCommands
         {
             var name = request.GetExcerpt(i).ToLowerInvariant();
             var value = request.GetString(i + 1);
-            if (Validate(connection, name, value) is { } error)
+            if (Validate(connection, Resolve(name), value) is { } error)
             {
                 throw new CommandException($"ERR CONFIG SET failed (possibly related to argument '{name}') - {error}");
             }
 
-            parameters[name] = value;
+            parameters[Resolve(name)] = value;
         }
 
         var events = parameters.Remove(KeyspaceEventsParameter, out var letters)
@@ -218,6 +234,8 @@ internal static class ConfigCommands
         await queries.AskAllAsync(ApplyQuery, parameters);
         return Reply.Ok;
     }
+
+    private static string Resolve(string name) => Aliases.GetValueOrDefault(name, name);
 
     // Leading zeros could make a number as long as a request.
     private static string Normalize(string value) =>

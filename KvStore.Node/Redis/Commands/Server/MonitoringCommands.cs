@@ -21,9 +21,15 @@ internal static class MonitoringCommands
             MonitorAsync),
         new AsyncCommand("slowlog", arity: -2, NoScript | Loading | Stale, AclCategories.None,
         [
-            new("get", arity: -2, AclCategories.Admin, "GET [<count>]", GetSlowLogAsync) { MaxArity = 3 },
-            new("len", arity: 2, AclCategories.Admin, "LEN", CountSlowLogAsync),
-            new("reset", arity: 2, AclCategories.Admin, "RESET", ResetSlowLogAsync),
+            new("get", arity: -2, AclCategories.Admin, "GET [<count>]", GetLogAsync) { MaxArity = 3 },
+            new("len", arity: 2, AclCategories.Admin, "LEN", CountLogAsync),
+            new("reset", arity: 2, AclCategories.Admin, "RESET", ResetLogAsync),
+        ]),
+        new AsyncCommand("commandlog", arity: -2, NoScript | Loading | Stale, AclCategories.None,
+        [
+            new("get", arity: 4, AclCategories.Admin, "GET <count> SLOW|LARGE-REQUEST|LARGE-REPLY", GetLogAsync),
+            new("len", arity: 3, AclCategories.Admin, "LEN SLOW|LARGE-REQUEST|LARGE-REPLY", CountLogAsync),
+            new("reset", arity: 3, AclCategories.Admin, "RESET SLOW|LARGE-REQUEST|LARGE-REPLY", ResetLogAsync),
         ]),
 
         // Apart from HISTOGRAM, these reply as Redis does when its latency monitor is disabled.
@@ -52,24 +58,39 @@ internal static class MonitoringCommands
         return Reply.Ok;
     }
 
-    private static async Task<Reply> GetSlowLogAsync(RedisConnection connection, Arguments request)
+    // The last argument of COMMANDLOG names a log, and SLOWLOG has only one.
+    private static NodeReports.LogPart ParseLog(RedisConnection connection, Arguments request)
+    {
+        var name = request.Is(0, "SLOWLOG"u8) ? "SLOW" : request.GetExcerpt(request.Count - 1).ToUpperInvariant();
+        var kind = name switch
+        {
+            "SLOW" => CommandLogKind.Slow,
+            "LARGE-REQUEST" => CommandLogKind.LargeRequest,
+            "LARGE-REPLY" => CommandLogKind.LargeReply,
+            _ => throw new CommandException(
+                "ERR type should be one of the following: slow, large-request, large-reply"),
+        };
+        return new NodeReports.LogPart(kind, connection.Endpoint);
+    }
+
+    private static async Task<Reply> GetLogAsync(RedisConnection connection, Arguments request)
     {
         var count = request.GetOptionalInteger(2, "ERR count should be greater than or equal to -1", min: -1)
             ?? DefaultSlowLogCount;
         connection.Relay?.IsReplySecret = true; // It has the arguments of other requests.
-        var entries = await ReadSlowLogAsync(connection, count < 0 ? long.MaxValue : count, hasArguments: true);
+        var entries = await ReadLogAsync(connection, request, count < 0 ? long.MaxValue : count, hasArguments: true);
         return entries.Select(entry => entry.ToReply()).ToArray();
     }
 
-    private static async Task<Reply> CountSlowLogAsync(RedisConnection connection, Arguments request) =>
-        (await ReadSlowLogAsync(connection, long.MaxValue, hasArguments: false)).Count();
+    private static async Task<Reply> CountLogAsync(RedisConnection connection, Arguments request) =>
+        (await ReadLogAsync(connection, request, long.MaxValue, hasArguments: false)).Count();
 
-    private static async Task<IEnumerable<SlowLogEntry>> ReadSlowLogAsync(
-        RedisConnection connection, long count, bool hasArguments)
+    private static async Task<IEnumerable<CommandLogEntry>> ReadLogAsync(
+        RedisConnection connection, Arguments request, long count, bool hasArguments)
     {
-        var limit = (int)Math.Min(count, connection.Server.SlowLog.Length);
-        var range = new NodeReports.SlowLogRange(limit, connection.Endpoint, hasArguments);
-        var logs = await connection.CollectAsync(NodeReports.SlowLogEntries, range);
+        var part = ParseLog(connection, request);
+        var limit = (int)Math.Min(count, connection.Server.GetLog(part.Kind).Length);
+        var logs = await connection.CollectAsync(NodeReports.LogEntries, new(part, limit, hasArguments));
 
         // Each node counts its own IDs, but tools expect them to grow, and take a known one for a known entry.
         return connection.Endpoint is null
@@ -81,9 +102,9 @@ internal static class MonitoringCommands
                 .Select(entry => entry with { Id = entry.TimeUs });
     }
 
-    private static async Task<Reply> ResetSlowLogAsync(RedisConnection connection, Arguments request)
+    private static async Task<Reply> ResetLogAsync(RedisConnection connection, Arguments request)
     {
-        await connection.CollectAsync(NodeReports.ResetSlowLog, connection.Endpoint);
+        await connection.CollectAsync(NodeReports.ResetLog, ParseLog(connection, request));
         return Reply.Ok;
     }
 

@@ -9,10 +9,10 @@ namespace KvStore.Node.Redis;
 /// </summary>
 internal static class NodeReports
 {
-    /// <summary>The newest entries of a slow log.</summary>
-    public static PeerQuery<SlowLogRange, SlowLogEntry[]> SlowLogEntries { get; } = new("slowlog-get");
+    /// <summary>The newest entries of a command log.</summary>
+    public static PeerQuery<LogRange, CommandLogEntry[]> LogEntries { get; } = new("commandlog-get");
 
-    public static PeerQuery<ProxyEndpoint?, bool> ResetSlowLog { get; } = new("slowlog-reset");
+    public static PeerQuery<LogPart, bool> ResetLog { get; } = new("commandlog-reset");
 
     /// <summary>A number of the newest entries of <c>ACL LOG</c>.</summary>
     public static PeerQuery<int, AclLog.LogEntry[]> Denials { get; } = new("acl-log");
@@ -31,11 +31,11 @@ internal static class NodeReports
     public static void Serve(RedisServer server)
     {
         var queries = server.Queries;
-        queries.Handle(SlowLog.CopyNotice, server.SlowLog.AddCopy);
-        queries.Handle(SlowLogEntries, range => Array.ConvertAll(
-            server.SlowLog.GetNewest(range.Count, range.Endpoint),
+        queries.Handle(CommandLog.CopyNotice, entry => server.GetLog(entry.Kind).AddCopy(entry));
+        queries.Handle(LogEntries, range => Array.ConvertAll(
+            server.GetLog(range.Part.Kind).GetNewest(range.Count, range.Part.Endpoint),
             entry => range.HasArguments ? entry : entry with { Arguments = [] }));
-        queries.Handle(ResetSlowLog, endpoint => Run(() => server.SlowLog.Clear(endpoint)));
+        queries.Handle(ResetLog, part => Run(() => server.GetLog(part.Kind).Clear(part.Endpoint)));
         queries.Handle(Denials, count => server.Users.Log.GetNewest(count));
         queries.Handle(ResetDenials, _ => Run(server.Users.Log.Clear));
         queries.Handle(Subscriptions, kind => ToArrays(server.PubSub.GetActiveNames(kind)));
@@ -72,6 +72,9 @@ internal static class NodeReports
                 + "Try again.");
     }
 
-    /// <inheritdoc cref="SlowLog.GetNewest"/>
-    public sealed record SlowLogRange(int Count, ProxyEndpoint? Endpoint, bool HasArguments);
+    /// <summary>The entries of one log that an endpoint shows or, for null, that a node has made.</summary>
+    public sealed record LogPart(CommandLogKind Kind, ProxyEndpoint? Endpoint);
+
+    /// <inheritdoc cref="CommandLog.GetNewest"/>
+    public sealed record LogRange(LogPart Part, int Count, bool HasArguments);
 }

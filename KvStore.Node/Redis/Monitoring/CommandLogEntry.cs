@@ -2,16 +2,18 @@ using KvStore.Resp;
 
 namespace KvStore.Node.Redis;
 
-/// <summary>A slow command. Nodes exchange it as JSON.</summary>
+/// <summary>A slow or large command. Nodes exchange it as JSON.</summary>
 /// <param name="Id">Counts the entries of the node since it started.</param>
 /// <param name="TimeUs">The cluster time at which the command ended, in microseconds. It never jumps back.</param>
+/// <param name="Value">The measurement, in the unit of the kind.</param>
 /// <param name="Endpoint">The endpoint that shows the entry; null for a follower's own client.</param>
-internal sealed record SlowLogEntry(
+internal sealed record CommandLogEntry(
+    CommandLogKind Kind,
     string NodeId,
     long Id,
     long TimeUs,
     long UnixTimeMs,
-    long DurationUs,
+    long Value,
     byte[][] Arguments,
     string ClientAddress,
     string ClientName,
@@ -21,6 +23,6 @@ internal sealed record SlowLogEntry(
     public Reply ToReply()
     {
         var arguments = Array.ConvertAll(Arguments, argument => (Reply)argument);
-        return new Reply[] { Id, UnixTimeMs / 1_000, DurationUs, arguments, ClientAddress, ClientName };
+        return new Reply[] { Id, UnixTimeMs / 1_000, Value, arguments, ClientAddress, ClientName };
     }
 }

@@ -5,12 +5,12 @@ using KvStore.Resp;
 namespace KvStore.Node.Redis;
 
 /// <summary>
-/// The most recent slow commands, for <c>SLOWLOG</c>. A duration excludes the time that a command spends blocked, and
-/// the time that a write spends being persisted and replicated. Thread-safe.
+/// The most recent commands that were slow or large, for <c>SLOWLOG</c> and <c>COMMANDLOG</c>. Thread-safe.
 /// </summary>
-internal sealed class SlowLog(string nodeId, ClusterTime clock, TimeProvider time)
+internal sealed class CommandLog(CommandLogKind kind, string nodeId, ClusterTime clock)
 {
     public const int DefaultThresholdMicroseconds = 10_000;
+    public const int DefaultThresholdBytes = 1 << 20;
 
     /// <summary>The default number of entries that the log retains.</summary>
     public const int DefaultLength = 128;
@@ -22,22 +22,23 @@ internal sealed class SlowLog(string nodeId, ClusterTime clock, TimeProvider tim
     private const int MaxArgumentBytes = 128;
 
     private readonly Lock _gate = new();
-    private readonly LinkedList<SlowLogEntry> _entries = []; // Newest first.
-    private readonly LinkedList<SlowLogEntry> _copies = []; // Of other nodes' entries, newest first.
+    private readonly LinkedList<CommandLogEntry> _entries = []; // Newest first.
+    private readonly LinkedList<CommandLogEntry> _copies = []; // Of other nodes' entries, newest first.
     private long _lastId = -1;
     private volatile int _length = DefaultLength;
 
     /// <summary>Gives the other nodes a copy of an entry.</summary>
-    public static PeerNotice<SlowLogEntry> CopyNotice { get; } = new("slowlog-copy");
+    public static PeerNotice<CommandLogEntry> CopyNotice { get; } = new("commandlog-copy");
 
-    /// <summary>The duration, in timestamp ticks, above which a command is logged.</summary>
-    public long ThresholdTicks { get; private set; } = ToTicks(DefaultThresholdMicroseconds);
+    /// <summary>The measurement from which a command is logged.</summary>
+    public long Threshold { get; private set; } =
+        kind == CommandLogKind.Slow ? DefaultThresholdMicroseconds : DefaultThresholdBytes;
 
     /// <summary>The number of entries to retain.</summary>
     public int Length => _length;
 
     /// <summary>Sets the threshold. A negative value disables the log.</summary>
-    public void SetThreshold(long microseconds) => ThresholdTicks = ToTicks(microseconds);
+    public void SetThreshold(long threshold) => Threshold = threshold < 0 ? long.MaxValue : threshold;
 
     /// <summary>Sets the number of entries to retain.</summary>
     public void SetLength(int length)
@@ -51,8 +52,8 @@ internal sealed class SlowLog(string nodeId, ClusterTime clock, TimeProvider tim
     }
 
     /// <summary>Adds an entry, and evicts the oldest ones if the log is full.</summary>
-    public SlowLogEntry Add(
-        Arguments request, long ticks, string clientAddress, string clientName, ProxyEndpoint? endpoint)
+    public CommandLogEntry Add(
+        Arguments request, long value, string clientAddress, string clientName, ProxyEndpoint? endpoint)
     {
         var arguments = new byte[Math.Min(request.Count, MaxArguments)][];
         for (var i = 0; i < arguments.Length; i++)
@@ -60,12 +61,11 @@ internal sealed class SlowLog(string nodeId, ClusterTime clock, TimeProvider tim
             arguments[i] = FormatArgument(request, i);
         }
 
-        var durationUs = (long)time.GetElapsedTime(0, ticks).TotalMicroseconds;
         var name = clientName[..Math.Min(clientName.Length, MaxArgumentBytes)];
         lock (_gate)
         {
-            var entry = new SlowLogEntry(
-                nodeId, ++_lastId, clock.NowUs, clock.UnixNowMs, durationUs, arguments, clientAddress, name, endpoint);
+            var entry = new CommandLogEntry(
+                kind, nodeId, ++_lastId, clock.NowUs, clock.UnixNowMs, value, arguments, clientAddress, name, endpoint);
             _entries.AddFirst(entry);
             Trim(_entries);
             return entry;
@@ -73,7 +73,7 @@ internal sealed class SlowLog(string nodeId, ClusterTime clock, TimeProvider tim
     }
 
     /// <summary>Keeps another node's entry, so that its endpoint still shows it if that node fails.</summary>
-    public void AddCopy(SlowLogEntry entry)
+    public void AddCopy(CommandLogEntry entry)
     {
         lock (_gate)
         {
@@ -84,7 +84,7 @@ internal sealed class SlowLog(string nodeId, ClusterTime clock, TimeProvider tim
 
     /// <summary>Returns the newest entries, newest first.</summary>
     /// <param name="endpoint">The endpoint whose entries to return; null for those that this node has made.</param>
-    public SlowLogEntry[] GetNewest(int count, ProxyEndpoint? endpoint)
+    public CommandLogEntry[] GetNewest(int count, ProxyEndpoint? endpoint)
     {
         lock (_gate)
         {
@@ -94,7 +94,7 @@ internal sealed class SlowLog(string nodeId, ClusterTime clock, TimeProvider tim
             return [.. entries.Take(count)];
         }
 
-        static long GetTime(SlowLogEntry entry) => entry.TimeUs;
+        static long GetTime(CommandLogEntry entry) => entry.TimeUs;
     }
 
     /// <summary>Removes the entries that <see cref="GetNewest"/> returns for an endpoint.</summary>
@@ -107,7 +107,7 @@ internal sealed class SlowLog(string nodeId, ClusterTime clock, TimeProvider tim
         }
     }
 
-    private static void Remove(LinkedList<SlowLogEntry> entries, Func<SlowLogEntry, bool> predicate)
+    private static void Remove(LinkedList<CommandLogEntry> entries, Func<CommandLogEntry, bool> predicate)
     {
         var kept = entries.Where(entry => !predicate(entry)).ToList();
         entries.Clear();
@@ -131,10 +131,7 @@ internal sealed class SlowLog(string nodeId, ClusterTime clock, TimeProvider tim
         return [.. argument[..MaxArgumentBytes], .. suffix];
     }
 
-    private static long ToTicks(long microseconds) =>
-        microseconds < 0 ? long.MaxValue : (long)(Math.Min(microseconds, int.MaxValue) * (Stopwatch.Frequency / 1e6));
-
-    private void Trim(LinkedList<SlowLogEntry> entries)
+    private void Trim(LinkedList<CommandLogEntry> entries)
     {
         while (entries.Count > _length)
         {

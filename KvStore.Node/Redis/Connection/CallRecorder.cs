@@ -29,12 +29,16 @@ internal sealed class CallRecorder(RedisConnection connection)
         set
         {
             field = value;
+            Subcommand = null;
             _replyBytes = -1;
             _isCurrentRecorded = false;
             _isCurrentMonitored = false;
             _isCurrentUntimed = false;
         }
     }
+
+    /// <summary>The subcommand of <see cref="Current"/>; null if it has none, or was queued.</summary>
+    public Subcommand? Subcommand { get; set; }
 
     /// <summary>The timestamp from which the current command is timed.</summary>
     public long StartedAt { get; private set; } = connection.ConnectedAt;

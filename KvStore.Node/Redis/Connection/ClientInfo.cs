@@ -22,6 +22,7 @@ internal static class ClientInfo
         var outputBytes = account.GetBytes(MemoryUse.Output) + account.GetBytes(MemoryUse.Messages);
         var multiBytes = connection.Multi?.HeldBytes ?? 0;
         var requestBytes = Math.Max(account.GetBytes(MemoryUse.Request) - multiBytes, 0);
+        var subcommand = connection.Calls.Subcommand is { } current ? $"|{current.Name}" : "";
         return $"id={connection.Id} addr={connection.RemoteAddress} laddr={connection.LocalAddress} fd=-1 "
             + $"name={Shorten(connection.Name)} "
             + $"age={ageSeconds:0} idle={idleSeconds:0} flags={FormatFlags(connection)} "
@@ -33,18 +34,24 @@ internal static class ClientInfo
             + "qbuf-free=0 "
             + $"argv-mem={account.GetBytes(MemoryUse.Commands)} multi-mem={multiBytes} obl=0 oll=0 "
             + $"omem={outputBytes} tot-mem={account.Bytes} events=r "
-            + $"cmd={connection.Calls.Current?.Name ?? "NULL"} "
+            + $"cmd={connection.Calls.Current?.Name ?? "NULL"}{subcommand} "
             + $"user={Shorten(connection.Session.User?.Name ?? User.DefaultName)} "
-            + $"redir=-1 resp={(connection.Replies.IsResp3 ? 3 : 2)} "
+            + $"redir={connection.RedirectId} resp={(connection.Replies.IsResp3 ? 3 : 2)} "
             + $"lib-name={Shorten(connection.LibraryName)} lib-ver={Shorten(connection.LibraryVersion)}\n";
     }
 
     private static string FormatFlags(RedisConnection connection)
     {
+        var tracking = connection.Tracking;
         var flags = string.Concat(
-            connection.HasSubscriptions ? "P" : "",
+            connection.IsMonitor ? "O" : "",
+            connection.IsSubscribed ? "P" : "",
             connection.Multi is null ? "" : "x",
-            connection is not { BlockedCommand: null, BlockedRead: null, IsPaused: false } ? "b" : "");
+            connection is not { BlockedCommand: null, BlockedRead: null, IsBlocked: false } ? "b" : "",
+            tracking is null ? "" : "t",
+            tracking is { IsRedirectBroken: true } ? "R" : "",
+            tracking?.Prefixes is null ? "" : "B",
+            connection.IsNoTouch ? "T" : "");
         return flags.Length > 0 ? flags : "N";
     }
 }

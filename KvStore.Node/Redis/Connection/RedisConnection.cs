@@ -151,16 +151,26 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// <summary>The client's pub/sub state, or null if it has never subscribed.</summary>
     public Subscriber? Subscriber { get; private set; }
 
+    /// <summary>Whether the client <see cref="IsSubscribed"/> or <see cref="IsMonitor"/>.</summary>
     public bool HasSubscriptions => Subscriber?.IsActive == true;
 
+    /// <summary>Whether the client is subscribed to a channel or a pattern.</summary>
+    public bool IsSubscribed => Subscriber?.HasChannels == true;
+
+    /// <summary>Whether the client has sent <c>MONITOR</c>.</summary>
+    public bool IsMonitor => CountSubscriptions(ChannelKind.Monitor) > 0;
+
     /// <summary>Whether the client is in RESP2's subscribed mode, which allows only a few commands.</summary>
-    public bool IsInSubscribedMode => !Replies.IsResp3 && HasSubscriptions;
+    public bool IsInSubscribedMode => !Replies.IsResp3 && IsSubscribed;
 
     /// <summary>Whether the client appears to use this connection for nothing but pub/sub.</summary>
     public bool IsPubSubOnly => HasSubscriptions && (!Replies.IsResp3 || LastWrite.Index == 0);
 
     /// <summary>The client-side caching state, or null if tracking is off.</summary>
     public TrackingClient? Tracking { get; set; }
+
+    /// <summary>The ID of the client that gets the invalidations: 0 for this one, and -1 if tracking is off.</summary>
+    public long RedirectId => Tracking is { } tracking ? tracking.Redirect?.ClientId ?? 0 : -1;
 
     /// <summary>The invalidations to send to this client, for itself or for clients that redirect to it.</summary>
     public InvalidationQueue Invalidations =>

@@ -23,8 +23,7 @@ internal static class BlockingExecution
             relay.ReportStreamIds(ids, connection.Replies.DequeuedTotal);
         }
 
-        await connection.ExecuteInOrderAsync(
-            (connection, request) => BlockAsync(command, connection, request, wait), request);
+        await connection.ExecuteInOrderAsync(BlockUnlessKilledAsync, request);
 
         // Invalidations overtake a blocked command, so its reply cannot be cached. It is invalidated right away.
         if (!command.IsWrite
@@ -35,6 +34,13 @@ internal static class BlockingExecution
             {
                 tracking.Invalidate(ByteString.CopyFrom(key.Span));
             }
+        }
+
+        // A killed client would take a nil for a timeout. One that has been served still gets its element.
+        async Task<Reply> BlockUnlessKilledAsync(RedisConnection connection, Arguments request)
+        {
+            var reply = await BlockAsync(command, connection, request, wait);
+            return connection.IsKilled && reply.Kind == ReplyKind.NullArray ? Reply.None : reply;
         }
     }
 

@@ -16,11 +16,12 @@ internal static class PausedRequests
     /// <returns>False if the request must be dropped, because its client is gone or must leave.</returns>
     public static async Task<bool> WaitAsync(RedisConnection connection, Arguments request)
     {
-        // A login and a proxy's attempt to attach a session both have a deadline.
+        // A login and a proxy's attempt to attach a session both have a deadline. An error need not wait.
         if (connection is { HasSession: true, Session.User: null }
             || connection.Relay is { IsRestoring: true } or { IsRecovering: true }
             || connection.Server.Commands.Find(request[0].Span) is not { } command
             || (connection.IsUnauthenticated && command.Has(CommandFlags.NoAuth))
+            || (connection.IsInSubscribedMode && !command.Has(CommandFlags.AllowedWhileSubscribed))
             || !command.AcceptsArgumentCount(request.Count))
         {
             return true;

@@ -507,6 +507,12 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             return ValueTask.CompletedTask;
         }
 
+        if (connection.IsMonitor && (command.IsWrite || command.Has(CommandFlags.ReadOnly)))
+        {
+            Reject(request, "ERR A client in MONITOR mode can't interact with the keyspace. Send RESET first.");
+            return ValueTask.CompletedTask;
+        }
+
         if (_route?.Invoke(command, request) is { } redirection)
         {
             Reject(request, redirection);
@@ -520,6 +526,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         }
 
         _calls.Current = command;
+        _calls.Subcommand = command.FindSubcommand(request);
         return CommandDispatcher.ExecuteAsync(command, connection, request);
     }
 

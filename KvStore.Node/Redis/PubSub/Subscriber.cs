@@ -49,6 +49,11 @@ internal sealed class Subscriber(MemoryAccount account, Action scheduleWrite)
     /// <summary>Whether the client has at least one subscription.</summary>
     public bool IsActive => Array.Exists(_names, static names => names.Count > 0);
 
+    /// <summary>Whether there is a subscription other than that of <c>MONITOR</c>.</summary>
+    public bool HasChannels => GetNames(ChannelKind.Plain).Count > 0
+        || GetNames(ChannelKind.Pattern).Count > 0
+        || GetNames(ChannelKind.Sharded).Count > 0;
+
     /// <summary>Whether the client is being disconnected for its memory, and so takes no more messages.</summary>
     public bool IsEvicted => account.IsEvicted;
 

@@ -179,7 +179,7 @@ internal sealed class InfoReport(
             $"client_recent_max_output_buffer:{GetMaxBytes(MemoryUse.Output, MemoryUse.Messages)}",
             $"blocked_clients:{commands.Blocked.Count + server.BlockedReads.Count + pausedCount}",
             $"tracking_clients:{connections.Count(connection => connection.Tracking is not null)}",
-            $"pubsub_clients:{connections.Count(connection => connection.HasSubscriptions)}",
+            $"pubsub_clients:{connections.Count(connection => connection.IsSubscribed)}",
         ];
 
         long GetMaxBytes(params MemoryUse[] uses) =>

@@ -193,7 +193,7 @@ public sealed class ServerTests(FlushableCluster cluster)
         Assert.Equal(":1", await killer.ExecuteAsync($"CLIENT KILL ID {id}"));
         await pair.ResumeReplicationAsync("follower1");
 
-        Assert.Equal(["+OK", "*-1"], await victim.ReadRepliesAsync(2));
+        Assert.Equal("+OK", await victim.ReadReplyAsync());
         Assert.Null(await victim.ReadReplyAsync());
     }
 }

@@ -30,7 +30,7 @@ internal static class ClientCommands
             },
             new("capa", arity: -3, AclCategories.None, "CAPA <capability> ...", SetCapabilities),
             new("getname", arity: 2, AclCategories.None, "GETNAME", GetName),
-            new("getredir", arity: 2, AclCategories.None, "GETREDIR", TrackingCommands.GetRedirect),
+            new("getredir", arity: 2, AclCategories.None, "GETREDIR", (connection, _) => connection.RedirectId),
             new("id", arity: 2, AclCategories.None, "ID", (connection, _) => connection.Id),
             new("info", arity: 2, AclCategories.None, "INFO", (client, _) => Reply.Verbatim(ClientInfo.Format(client))),
             new("kill", arity: -3, AclCategories.Admin, KillUsage, Kill),
@@ -257,5 +257,5 @@ internal static class ClientCommands
             && (minAgeSeconds is null || server.Time.GetElapsedTime(client.ConnectedAt).TotalSeconds >= minAgeSeconds));
     }
 
-    private static string GetClientType(RedisConnection client) => client.HasSubscriptions ? "pubsub" : "normal";
+    private static string GetClientType(RedisConnection client) => client.IsSubscribed ? "pubsub" : "normal";
 }

@@ -93,6 +93,11 @@ internal static class ReplicationCommands
                 return error;
             }
 
+            if (connection.IsKilled)
+            {
+                return Reply.None;
+            }
+
             if (disconnected.IsCancellationRequested)
             {
                 return connection.CloseAfter(format(count)); // The commands pipelined behind this one are dropped.

@@ -91,15 +91,9 @@ internal static class TrackingCommands
         ];
         return Reply.Map(
             "flags", Reply.Set([.. flags.Where(flag => flag.IsSet).Select(flag => (Reply)flag.Name)]),
-            "redirect", GetRedirect(connection, request),
+            "redirect", connection.RedirectId,
             "prefixes", (tracking?.Prefixes?.All ?? []).Select(prefix => (Reply)prefix.Memory).ToArray());
     }
-
-    /// <summary>
-    /// Handles <c>CLIENT GETREDIR</c>: -1 if tracking is off, 0 without a redirect, else the target's ID.
-    /// </summary>
-    public static Reply GetRedirect(RedisConnection connection, Arguments request) =>
-        connection.Tracking is { } tracking ? tracking.Redirect?.ClientId ?? 0 : -1;
 
     // After a broken tunnel, a proxy's client has two connections until this node notices.
     private static RedisConnection? FindLatestConnection(RedisConnection connection, long id) =>

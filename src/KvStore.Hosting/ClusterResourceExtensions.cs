@@ -252,7 +252,7 @@ internal static class ClusterResourceExtensions
 
     // A developer's shell can have variables for another Redis. A program that inherited them would use that password,
     // or refuse to start.
-    private static IEnumerable<string> ListVariablesOfRedis(IConfiguration configuration) =>
+    private static IEnumerable<string> ListVariablesOfRedis(ConfigurationManager configuration) =>
         from variable in configuration.GetChildren()
         where variable.Key.Split('_')[0] is "REDIS" or "VALKEY" && variable.Key != "REDIS_PASSWORD_FILE"
         where Settings.Find(variable.Key)?.Name != variable.Key

@@ -86,7 +86,6 @@ internal static class ReplicaServices
     /// </exception>
     public static void StartReplica(this IServiceProvider provider)
     {
-        RedisFiles.ThrowIfPresent(provider.GetRequiredService<NodeOptions>());
         _ = provider.GetRequiredService<NodeStore>();
         provider.GetRequiredService<Watchdog>().Start();
         provider.GetRequiredService<LoopThread>().Start();
@@ -98,6 +97,7 @@ internal static class ReplicaServices
 
     private static Replica OpenReplica(IServiceProvider provider, NodeOptions options)
     {
+        RedisFiles.ThrowIfPresent(options);
         var logger = GetLogger(provider);
         var network = provider.GetRequiredService<PeerNetwork>();
         var threads = provider.GetRequiredService<NodeThreads>();

@@ -1,3 +1,4 @@
+using System.Text.Json.Serialization;
 using KvStore.Client;
 using KvStore.Node.Configuration;
 using KvStore.Node.Peers;
@@ -149,7 +150,7 @@ internal static class ConfigEndpoints
     }
 
     // Unlike QuorumBody and LagInfo, these tell a missing field from 0.
-    private sealed record QuorumFields(int? Quorum);
+    private sealed record QuorumFields([property: JsonConverter(typeof(IntegerConverter.Unquoted))] int? Quorum);
 
     private sealed record LagFields(int? MinDelayMs, int? MaxDelayMs);
 }

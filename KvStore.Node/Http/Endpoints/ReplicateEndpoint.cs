@@ -13,8 +13,11 @@ namespace KvStore.Node.Http;
 /// </summary>
 internal static class ReplicateEndpoint
 {
-    public static void MapReplicateEndpoint(this IEndpointRouteBuilder app) =>
-        app.Map(PeerConnectionManager.Path, AcceptPeerAsync).ExcludeFromDescription();
+    // Whatever is not a peer's upgrade gets 401 or 426, so no other refusal of its input is needed.
+    public static void MapReplicateEndpoint(this IEndpointRouteBuilder app) => app
+        .Map(PeerConnectionManager.Path, AcceptPeerAsync)
+        .WithMetadata(DeferredRefusal.Metadata)
+        .ExcludeFromDescription();
 
     private static async Task<IResult> AcceptPeerAsync(
         HttpContext context, PeerConnectionManager peers, PeerAcceptor acceptor, NodeOptions options)

@@ -26,6 +26,7 @@ internal static class ClusterSecret
     /// </summary>
     public static TBuilder RequireClusterSecret<TBuilder>(this TBuilder endpoints)
         where TBuilder : IEndpointConventionBuilder => endpoints
+        .WithMetadata(DeferredRefusal.Metadata)
         .AddEndpointFilter((context, next) =>
         {
             if (!IsOperator(context.HttpContext))
@@ -33,6 +34,7 @@ internal static class ClusterSecret
                 return new ValueTask<object?>(Unauthorized);
             }
 
+            DeferredRefusal.ThrowIfStored(context.HttpContext);
             return HttpAdmission.TryAdmit(context.HttpContext, isOperator: true)
                 ? next(context)
                 : throw HttpAdmission.CreateRefusal(context.HttpContext);

@@ -68,24 +68,25 @@ internal sealed class EndpointInput
             return next(context); // The path or the method is unknown.
         }
 
-        var input = Of(endpoint);
-        input.CheckHeaders(context.Request.Headers);
-        if (context.Request.QueryString.HasValue)
-        {
-            input.CheckQuery(context.Request.Query);
-        }
-
-        var hasBody = context.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody;
-        return hasBody && input._body is null ? CheckBodyAsync(context, next) : next(context);
+        var check = Of(endpoint).CheckRequestAsync(context);
+        return check.IsCompletedSuccessfully ? next(context) : FinishAsync(check, context, next);
     }
 
     /// <summary>Returns a sentence that says what to send in place of an unknown field.</summary>
     /// <param name="fields">The fields of the object that has the unknown one.</param>
     public string AdviseOnField(string name, string[] fields) => Advise(name, fields, _parameters, "URL");
 
-    private static async Task CheckBodyAsync(HttpContext context, RequestDelegate next)
+    private static async Task FinishAsync(Task check, HttpContext context, RequestDelegate next)
     {
-        await JsonBody.ReadEmptyAsync(context);
+        try
+        {
+            await check;
+        }
+        catch (ApiException e) when (context.GetEndpoint()!.Metadata.GetMetadata<DeferredRefusal>() is not null)
+        {
+            DeferredRefusal.Store(context, e);
+        }
+
         await next(context);
     }
 
@@ -105,6 +106,20 @@ internal sealed class EndpointInput
 
     private static ApiException Refuse(string kind, string name, string message) =>
         FieldErrors.Refuse($"The {kind} '{name}' {message}", name);
+
+    private async Task CheckRequestAsync(HttpContext context)
+    {
+        CheckHeaders(context.Request.Headers);
+        if (context.Request.QueryString.HasValue)
+        {
+            CheckQuery(context.Request.Query);
+        }
+
+        if (_body is null && context.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody)
+        {
+            await JsonBody.ReadEmptyAsync(context);
+        }
+    }
 
     private void CheckHeaders(IHeaderDictionary headers)
     {

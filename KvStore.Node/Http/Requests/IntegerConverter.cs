@@ -4,7 +4,7 @@ using System.Text.Json.Serialization;
 namespace KvStore.Node.Http;
 
 /// <summary>Reads 3, 3.0, 3e0 and "3". A larger integer than fits is saturated, so that range checks fail.</summary>
-internal sealed class IntegerConverter : JsonConverter<int>
+internal class IntegerConverter : JsonConverter<int>
 {
     public override int Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options)
     {
@@ -18,4 +18,13 @@ internal sealed class IntegerConverter : JsonConverter<int>
 
     public override void Write(Utf8JsonWriter writer, int value, JsonSerializerOptions options) =>
         writer.WriteNumberValue(value);
+
+    /// <summary>Refuses "3", which the API promises for the write quorum.</summary>
+    internal sealed class Unquoted : IntegerConverter
+    {
+        public override int Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
+            reader.TokenType == JsonTokenType.Number
+                ? base.Read(ref reader, typeToConvert, options)
+                : throw new JsonException(null, new FormatException());
+    }
 }

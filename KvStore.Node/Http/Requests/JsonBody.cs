@@ -204,7 +204,7 @@ internal static class JsonBody
     {
         TypeCode.String => "a JSON string of valid UTF-8, without unpaired surrogates",
         TypeCode.Boolean => "true or false",
-        TypeCode.Int32 => "an integer",
+        TypeCode.Int32 => "an integer, such as 3",
         TypeCode.Double => "a number",
         _ => "base64 in the standard alphabet of RFC 4648 (+ and /), with = padding",
     };

@@ -24,15 +24,19 @@ internal static class LeaderRouting
     /// is no leader.
     /// </summary>
     public static RouteHandlerBuilder RequireLeader(this RouteHandlerBuilder endpoint) =>
-        endpoint.AddEndpointFilter((context, next) =>
+        endpoint.WithMetadata(DeferredRefusal.Metadata).AddEndpointFilter((context, next) =>
         {
             var http = context.HttpContext;
-            return GetStatus(http) switch
+            switch (GetStatus(http))
             {
-                { IsLeader: true } => next(context),
-                { LeaderId: { } leaderId } => new(ApiProblem.NotFound.AsNotLeader(FindUrl(http, leaderId))),
-                _ => new(ApiProblem.Unavailable(NoLeader).AsNotLeader()),
-            };
+                case { IsLeader: true }:
+                    DeferredRefusal.ThrowIfStored(http);
+                    return next(context);
+                case { LeaderId: { } leaderId }:
+                    return new(ApiProblem.NotFound.AsNotLeader(FindUrl(http, leaderId)));
+                default:
+                    return new(ApiProblem.Unavailable(NoLeader).AsNotLeader());
+            }
         });
 
     /// <summary>

@@ -43,6 +43,17 @@ public sealed class AdminTests(SecuredCluster fixture) : IAsyncLifetime
         }
     }
 
+    [Theory]
+    [InlineData("/replicate")]
+    [InlineData("/admin/scrub?stray")]
+    public async Task A_missing_secret_is_reported_before_unknown_input(string path) =>
+        (await _cluster.Leader.Client.PostRawAsync(path, """{"key":"k","value":"v"}"""))
+            .AssertProblem(HttpStatusCode.Unauthorized);
+
+    [Fact]
+    public async Task A_follower_hides_the_leaders_paths_whatever_the_input() =>
+        (await _cluster.Followers[0].Client.FetchAsync("/config/quorum?stray")).AssertProblem(HttpStatusCode.NotFound);
+
     [Fact]
     public async Task The_replication_endpoint_requires_a_protocol_upgrade() =>
         (await _cluster.PostAdminAsync("/replicate")).AssertProblem(HttpStatusCode.UpgradeRequired);

@@ -65,6 +65,7 @@ public sealed class QuorumConfigTests(SecuredCluster fixture) : IAsyncLifetime
     }
 
     [Theory]
+    [InlineData("\"3\"")]
     [InlineData("\"three\"")]
     [InlineData("true")]
     [InlineData("null")]

@@ -88,6 +88,13 @@ public sealed class RequestInputTests(ProxiedCluster cluster) : IClassFixture<Pr
     }
 
     [Theory]
+    [InlineData("If-Modified-Since")]
+    [InlineData("If-Range")]
+    public async Task A_condition_that_caches_add_gets_the_whole_response(string name) =>
+        (await Client.RequestAsync(HttpMethod.Get, "/keys", header: (name, "Sat, 01 Jan 2000 00:00:00 GMT")))
+            .AssertOk();
+
+    [Theory]
     [InlineData("/alive")]
     [InlineData("/metrics")]
     [InlineData("/ready")]
@@ -133,7 +140,7 @@ public sealed class RequestInputTests(ProxiedCluster cluster) : IClassFixture<Pr
 
         Assert.Equal((1, 2), (lag.AssertOk().GetInt64("min_delay_ms"), lag.Json.GetInt64("max_delay_ms")));
         Assert.Contains($"{1 << 30}", $"{eviction.AssertOk().GetArray("databases")[3]}", StringComparison.Ordinal);
-        (await Client.PostRawAsync("/config/quorum", """{"quorum":"1"}""")).AssertOk();
+        (await Client.PostRawAsync("/config/quorum", """{"quorum":1.0}""")).AssertOk();
     }
 
     [Fact]

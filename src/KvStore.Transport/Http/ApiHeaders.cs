@@ -42,7 +42,9 @@ public static class ApiHeaders
     /// <summary>The response header by which a node tells a proxy to count a failed login without a 401.</summary>
     public const string GuessFailed = "KvStore-Guess-Failed";
 
-    /// <summary>The conditional request headers (RFC 9110, section 13.1), none of which may be ignored.</summary>
-    public static ImmutableArray<string> Conditional { get; } =
-        ["If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since", "If-Range"];
+    /// <summary>
+    /// The conditional request headers that guard against a lost update. Caches add <c>If-Modified-Since</c> and
+    /// <c>If-Range</c> by themselves, and the whole response is a right answer to those.
+    /// </summary>
+    public static ImmutableArray<string> Conditional { get; } = ["If-Match", "If-None-Match", "If-Unmodified-Since"];
 }

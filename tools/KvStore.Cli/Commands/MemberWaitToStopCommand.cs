@@ -7,6 +7,8 @@ namespace KvStore.Cli.Commands;
 /// <summary><c>kvstore member wait-to-stop</c>: returns once stopping a node does not cost the quorum.</summary>
 internal sealed class MemberWaitToStopCommand : ClusterCommand
 {
+    private const int MaxPollsOfSilentNode = 5; // The tool may be unable to reach a node that is healthy.
+
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
     // Outlasts an election. A cluster that is down for longer has nothing to lose, and a restart may be its repair.
@@ -84,7 +86,18 @@ internal sealed class MemberWaitToStopCommand : ClusterCommand
         }
 
         await client.Nodes.AnnounceStopAsync(own.Address, cancellationToken);
-        return await client.GetStatusAsync(cancellationToken);
+        for (var attempt = 1; ; attempt++)
+        {
+            // A node that is stopping goes silent, and its announcement with it, a moment before its peers miss it.
+            status = await client.GetStatusAsync(cancellationToken);
+            var hasSilentNode = status.Nodes.Any(node => node.Status is null && status.GetRole(node) is not null);
+            if (!hasSilentNode || attempt == MaxPollsOfSilentNode)
+            {
+                return status;
+            }
+
+            await Task.Delay(PollInterval, cancellationToken);
+        }
     }
 
     private async Task<string?> FindReasonToWaitAsync(

@@ -198,9 +198,14 @@ internal sealed class RedisEndpoint(
 
     private async Task AcceptAsync(MultiAddressListener listener, bool isReader)
     {
-        await listener.AcceptAsync(client => OnAccepted(client, isReader), logger, Stopping)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await listener.UnbindAsync();
+        try
+        {
+            await listener.AcceptAsync(client => OnAccepted(client, isReader), logger, Stopping);
+        }
+        finally
+        {
+            await listener.UnbindAsync();
+        }
     }
 
     // A probe finds out whether a node is reachable again, so that no client has to.

@@ -56,8 +56,15 @@ public sealed class ScrubTests(ITestOutputHelper output) : IAsyncLifetime
 
         await follower.KillAsync();
 
-        // The oldest is complete, whereas the node may have been writing the newest.
-        BitRot.Flip(BitRot.GetLargestFirst(follower.DataDirectory, "*.blob").Order().First(), offset: 1_000);
+        // Any one of them may be unfinished, or be left over from a compaction, and so be deleted at the start.
+        foreach (var file in BitRot.GetLargestFirst(follower.DataDirectory, "*.blob"))
+        {
+            if (new FileInfo(file).Length > 1_000)
+            {
+                BitRot.Flip(file, offset: 1_000);
+            }
+        }
+
         _cluster.Settings["SCRUB_RATE_MB"] = "100";
         await _cluster.StartAsync();
 

@@ -12,10 +12,12 @@ internal static partial class SettingsExtensions
     {
         // Aspire does not consult the configuration for a parameter that is given a value, so the lookup is done here.
         // The parameter replaces the variable that the nodes would inherit, so a run must not drop REDIS_PASSWORD.
+        // But an operator's shell can have the BACKUP_URL of production, which a development run must not write to.
+        var usesVariable = builder.ExecutionContext.IsRunMode && name != "backup-url";
         var variable = name.Replace('-', '_');
         var value = builder.Configuration[$"Parameters:{name}"]
             ?? builder.Configuration[$"Parameters:{variable}"]
-            ?? (builder.ExecutionContext.IsRunMode ? builder.Configuration[variable] : null)
+            ?? (usesVariable ? builder.Configuration[variable] : null)
             ?? $"{defaultValue}";
         var parameter = builder.AddParameter(name, value, publishValueAsDefault: !isSecret, isSecret);
 
@@ -28,10 +30,9 @@ internal static partial class SettingsExtensions
     public static void RejectUnusedArguments(
         this IDistributedApplicationBuilder builder, string[] args, params string[] options)
     {
-        var parameters = builder.Resources.OfType<ParameterResource>().Select(parameter => parameter.Name).ToList();
+        var parameters = builder.Resources.OfType<ParameterResource>().Select(parameter => parameter.Name);
         string[] documented = [.. options, .. parameters.Select(name => $"Parameters:{name}")];
-        var variables = parameters.ConvertAll(name => name.Replace('-', '_'));
-        var known = documented.Concat(variables).Concat(variables.Select(name => $"Parameters:{name}"))
+        var known = documented.Concat(documented.Select(name => name.Replace('-', '_')))
             .ToHashSet(StringComparer.OrdinalIgnoreCase);
         var unused = args.Where(argument => argument.StartsWith("--", StringComparison.Ordinal))
             .Select(argument => argument[2..].Split('=')[0])

@@ -25,7 +25,7 @@ public sealed class SettingSpellingTests : IDisposable
     [InlineData("", "/REDIS_PASSWORD", Password)]
     [InlineData("", $"--requirepass \"{Password}\"", "--save 60 1", "--bind", "0.0.0.0", "::")]
     [InlineData($"VALKEY_PASSWORD={Password}")]
-    [InlineData($"RedisPassword={Password}")]
+    [InlineData($"RedisPassword={Password} REDIS_PASSWORD=")]
     [InlineData($"REDIS_PASS={Password}", "--requirepass", Password)]
     [InlineData($"REDIS_PASSWORD={Password} ALLOW_EMPTY_PASSWORD=yes REDIS_REPLICATION_MODE=master")]
     public void A_password_is_set(string variables, params string[] args) =>
@@ -70,6 +70,8 @@ public sealed class SettingSpellingTests : IDisposable
     [InlineData("Argument 1 is not one setting", "", $"--save 60 1 --requirepass {Password}")]
     [InlineData("Argument 1 is not one setting", "", $"--requirepass {Password} --maxmemory 64mb")]
     [InlineData("Argument 3 is not one setting", "", "--appendonly", "yes", $"-requirepass={Password}")]
+    [InlineData("has further arguments", "", $"--appendonly=yes --requirepass={Password}")]
+    [InlineData("has further arguments", "", "--dir", $"/data --requirepass {Password}")]
     [InlineData("reads no /etc/redis/redis.conf", "", "redis-server", "/etc/redis/redis.conf")]
     [InlineData("reads no /redis.conf", "", "redis-server", "/redis.conf", "--port", "0")]
     [InlineData("ACL SETUSER", "", "--user", "default", "on", $">{Password}", "~*", "+@all")]

@@ -15,25 +15,30 @@ public sealed class AppHostArgumentTests
         Assert.StartsWith($"{argument.Split('=')[0]} is not an option", error.GetBaseException().Message);
     }
 
-    [Fact]
-    public async Task The_variable_of_a_node_sets_the_parameter_that_would_replace_it()
+    [Theory]
+    [InlineData("REDIS_PASSWORD=s3cret", "redis-password", "s3cret")]
+    [InlineData("BACKUP_URL=s3://production", "backup-url", "")]
+    public async Task A_variable_sets_the_parameter_that_would_replace_it_except_for_backups(
+        string variable, string name, string expected)
     {
-        await using var builder = await CreateAsync("--REDIS_PASSWORD=s3cret");
+        await using var builder = await CreateAsync(variable);
 
-        var parameter = builder.Resources.OfType<ParameterResource>().Single(other => other.Name == "redis-password");
-        Assert.Equal("s3cret", await parameter.GetValueAsync(TestRun.Token));
+        var parameter = builder.Resources.OfType<ParameterResource>().Single(other => other.Name == name);
+        Assert.Equal(expected, await parameter.GetValueAsync(TestRun.Token) ?? "");
     }
 
-    [Fact]
-    public async Task A_node_does_not_inherit_the_variables_of_another_Redis()
+    [Theory]
+    [InlineData("REDIS_AUTH")]
+    [InlineData("VALKEY_PASSWORD")]
+    [InlineData("KVSTORE_PASSWORD")]
+    public async Task No_program_inherits_the_password_of_another_store(string name)
     {
-        await using var builder = await CreateAsync("--Followers=0");
-        builder.Configuration["REDIS_AUTH"] = "other";
-        builder.Configuration["VALKEY_PASSWORD"] = "other";
+        await using var builder = await CreateAsync($"{name}=other");
 
-        var variables = await builder.GetEnvironmentAsync(builder.Resources.OfType<KvStoreNodeResource>().First());
-
-        Assert.Equal(("", ""), (variables["REDIS_AUTH"], variables["VALKEY_PASSWORD"]));
+        foreach (var program in builder.Resources.OfType<ExecutableResource>())
+        {
+            Assert.Equal("", (await builder.GetEnvironmentAsync(program))[name]);
+        }
     }
 
     private static Task<IDistributedApplicationTestingBuilder> CreateAsync(string argument) =>

@@ -242,7 +242,7 @@ internal static class ClusterResourceExtensions
                     variables["REDIS_PASSWORD"] = ""; // One in the AppHost's environment is not the cluster's.
                 }
 
-                foreach (var name in ListVariablesOfRedis(cluster.ApplicationBuilder.Configuration))
+                foreach (var name in ListVariablesOfOtherStores(cluster.ApplicationBuilder.Configuration))
                 {
                     variables.TryAdd(name, "");
                 }
@@ -250,11 +250,11 @@ internal static class ClusterResourceExtensions
         }
     }
 
-    // A developer's shell can have variables for another Redis. A program that inherited them would use that password,
+    // A developer's shell can have variables for another store. A program that inherited them would use that password,
     // or refuse to start.
-    private static IEnumerable<string> ListVariablesOfRedis(ConfigurationManager configuration) =>
+    private static IEnumerable<string> ListVariablesOfOtherStores(ConfigurationManager configuration) =>
         from variable in configuration.GetChildren()
-        where variable.Key.Split('_')[0] is "REDIS" or "VALKEY" && variable.Key != "REDIS_PASSWORD_FILE"
+        where variable.Key.Split('_') is ["REDIS" or "VALKEY" or "REQUIREPASS", ..] or ["KVSTORE", .., "PASSWORD"]
         where Settings.Find(variable.Key)?.Name != variable.Key
         select variable.Key;
 

@@ -25,7 +25,7 @@ public static class Settings
         Node("MIN_DELAY_MS").AsNumber(0, MaxMs, "the shortest simulated lag"),
         Node("MAX_DELAY_MS").AsNumber(0, MaxMs, "the longest simulated lag"),
         Node("ELECTION_TIMEOUT_MS").AsNumber(750, MaxMs, "how long the leader may be silent before it is replaced"),
-        Node("SHARD"),
+        Shared("SHARD"),
         Node("SHARDS"),
         Node("READER_ADDRESS"),
         Node("WRITE_TIMEOUT_MS").AsNumber(1, MaxMs, "how long a write waits for its quorum"),

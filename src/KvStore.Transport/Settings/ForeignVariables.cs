@@ -36,7 +36,7 @@ public static partial class ForeignVariables
             var variables = Settings.All.SelectMany(setting => setting.Variables);
             if (variables.FirstOrDefault(name => Spelling.HasSameLetters(key, name)) is { } variable)
             {
-                configuration[variable] ??= value;
+                configuration[variable] = configuration[variable] is [_, ..] given ? given : value;
                 configuration[key] = "";
             }
         }

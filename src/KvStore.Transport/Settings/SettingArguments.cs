@@ -39,7 +39,12 @@ public static partial class SettingArguments
 
             var name = match.Groups["name"].Value;
             var value = match.Groups["value"].Success ? match.Groups["value"].Value : TakeWord(_ => true);
-            if (FindKey(name) is not { } key)
+            var key = FindKey(name);
+            if (value?.Contains(" --", StringComparison.Ordinal) == true)
+            {
+                errors.Add($"The value of --{name} has further arguments in it. Write each as its own --NAME=value.");
+            }
+            else if (key is null)
             {
                 var isHarmless = RedisArguments.IsHarmless(name, value);
                 while (TakeWord(word => !isHarmless || FurtherValue().IsMatch(word)) is not null)

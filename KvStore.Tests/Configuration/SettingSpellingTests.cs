@@ -71,6 +71,7 @@ public sealed class SettingSpellingTests : IDisposable
     [InlineData("Argument 1 is not one setting", "", $"--requirepass {Password} --maxmemory 64mb")]
     [InlineData("Argument 3 is not one setting", "", "--appendonly", "yes", $"-requirepass={Password}")]
     [InlineData("has further arguments", "", $"--appendonly=yes --requirepass={Password}")]
+    [InlineData("has further arguments", "", $"--appendonly=yes\n--requirepass={Password}")]
     [InlineData("has further arguments", "", "--dir", $"/data --requirepass {Password}")]
     [InlineData("reads no /etc/redis/redis.conf", "", "redis-server", "/etc/redis/redis.conf")]
     [InlineData("reads no /redis.conf", "", "redis-server", "/redis.conf", "--port", "0")]

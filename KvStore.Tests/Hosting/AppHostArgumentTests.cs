@@ -27,6 +27,19 @@ public sealed class AppHostArgumentTests
         Assert.Equal(expected, await parameter.GetValueAsync(TestRun.Token) ?? "");
     }
 
+    [Fact]
+    public async Task The_password_can_be_in_a_file()
+    {
+        using var folder = new TemporaryFolder();
+        var path = Path.Combine(folder.Path, "password");
+        await File.WriteAllTextAsync(path, "s3cret\n", TestRun.Token);
+
+        await using var builder = await CreateAsync($"REDIS_PASSWORD_FILE={path}");
+
+        var parameter = builder.Resources.OfType<ParameterResource>().Single(other => other.Name == "redis-password");
+        Assert.Equal("s3cret", await parameter.GetValueAsync(TestRun.Token));
+    }
+
     [Theory]
     [InlineData("REDIS_AUTH")]
     [InlineData("VALKEY_PASSWORD")]

@@ -40,9 +40,11 @@ public static partial class SettingArguments
             var name = match.Groups["name"].Value;
             var value = match.Groups["value"].Success ? match.Groups["value"].Value : TakeWord(_ => true);
             var key = FindKey(name);
-            if (value?.Contains(" --", StringComparison.Ordinal) == true)
+            if (FurtherArgument().IsMatch(value ?? ""))
             {
-                errors.Add($"The value of --{name} has further arguments in it. Write each as its own --NAME=value.");
+                errors.Add(
+                    $"The value of --{name} has further arguments in it. Write each as its own --NAME=value, or set "
+                    + "the value as a variable if it is meant so.");
             }
             else if (key is null)
             {
@@ -118,6 +120,9 @@ public static partial class SettingArguments
 
     [GeneratedRegex(@"^(\d+[kmg]?b?|[-:*]+)$")]
     private static partial Regex FurtherValue();
+
+    [GeneratedRegex(@"\s--")]
+    private static partial Regex FurtherArgument();
 
     [GeneratedRegex("^(ASPNETCORE|DOTNET)_", RegexOptions.IgnoreCase)]
     private static partial Regex HostPrefix();

@@ -48,7 +48,9 @@ public sealed class AppHostArgumentTests
     {
         await using var builder = await CreateAsync($"{name}=other");
 
-        foreach (var program in builder.Resources.OfType<ExecutableResource>())
+        var programs = builder.Resources.OfType<ExecutableResource>().ToList();
+        Assert.NotEmpty(programs);
+        foreach (var program in programs)
         {
             Assert.Equal("", (await builder.GetEnvironmentAsync(program))[name]);
         }

@@ -19,7 +19,7 @@ internal class IntegerConverter : JsonConverter<int>
     public override void Write(Utf8JsonWriter writer, int value, JsonSerializerOptions options) =>
         writer.WriteNumberValue(value);
 
-    /// <summary>Refuses "3", which the API promises for the write quorum.</summary>
+    /// <summary>Accepts only a JSON number: the API promises 422 for a write quorum in quotes.</summary>
     internal sealed class Unquoted : IntegerConverter
     {
         public override int Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>

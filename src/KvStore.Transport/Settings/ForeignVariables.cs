@@ -69,7 +69,8 @@ public static partial class ForeignVariables
             }
         }
 
-        // The files of a cluster pass an empty password to say that there is none. A single node's do not.
+        // An empty password is usually an unset ${REDIS_PASSWORD}. But the AppHost and our Compose file, which set
+        // NODE_ID, pass one to say that there is none.
         var isSingle = server == Servers.Node && settings.GetString("NODE_ID") is null;
         var empty = Settings.Find("REDIS_PASSWORD")!.Variables.FirstOrDefault(name => configuration[name] is "");
         if (isSingle && password is null && empty is not null)

@@ -71,6 +71,8 @@ internal sealed class S3Target(S3Settings settings) : IBackupTarget
         {
             var objects = new List<BackupObject>();
             var tokenCounts = new Dictionary<string, int>();
+
+            // Never use StartAfter: SeaweedFS 4.18 applies it in directory order, and so silently skips keys.
             var request = new ListObjectsV2Request { BucketName = settings.Bucket, Prefix = settings.Prefix + prefix };
             while (true)
             {

@@ -16,7 +16,7 @@ internal static class RepositoryComposeFiles
 
     private const string TlsHeader = """
         # Adds TLS to the Compose file. The directory CERTIFICATES must contain tls.crt, tls.key and ca.crt.
-        # docs/how-to/enable-tls.md lists the names that the certificate needs.
+        # docs/how-to/secure.md#tls lists the names that the certificate needs.
 
         """;
 

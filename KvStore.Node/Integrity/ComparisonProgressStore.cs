@@ -9,7 +9,7 @@ internal sealed class ComparisonProgressStore
 {
     private const string DisputeMessage =
         "The nodes hold different data, and cannot prove which is right, so nothing was deleted. The nodes "
-        + "that agree may be copies of a wrong one. See docs/how-to/repair-corruption.md#divergence.";
+        + "that agree may be copies of a wrong one. See docs/how-to/recover.md#divergence.";
 
     private readonly NodeStore _store;
     private readonly Alarms _alarms;

@@ -135,12 +135,12 @@ internal sealed class StoreHealth(ReplicaOptions options, string? damage = null,
         if (members is [var only] && only.NodeId == nodeId)
         {
             return $"The data of {nodeId} is damaged, and it knows no other node to rebuild it from. Restore a backup; "
-                + $"see docs/how-to/restore-a-cluster.md. The error was: {reason}";
+                + $"see docs/how-to/backup.md#restore-a-whole-cluster. The error was: {reason}";
         }
 
         var remedy = options.CanRebuild
             ? "The node rebuilds it as soon as a majority of the voters is healthy and active without it. If this "
-                + "persists, start the nodes that are down, and see docs/how-to/repair-corruption.md."
+                + "persists, start the nodes that are down, and see docs/how-to/recover.md#corrupt-data."
             : $"The node has rebuilt it {StoreSupervisor.MaxRebuilds} times within an hour and will not try again. "
                 + "Replace its disk, then restart it.";
         return $"The data of {nodeId} is damaged. {remedy} The error was: {reason}";

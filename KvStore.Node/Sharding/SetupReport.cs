@@ -68,7 +68,8 @@ internal sealed record SetupReport(string? Problem, IReadOnlyDictionary<string, 
     /// <summary>Returns what a replaced shard tells its clients and its operator.</summary>
     public static string DescribeReplaced(string shard) =>
         $"This {shard} has been replaced, by a restore or by kvstore shard recover, and will not serve again. Use the "
-        + "other shards' addresses, and stop these nodes. Their keys are kept: see docs/how-to/recover-a-shard.md.";
+        + "other shards' addresses, and stop these nodes. Their keys are kept: "
+        + "see docs/how-to/recover.md#a-lost-shard.";
 
     /// <summary>Converts ranges to their form in the HTTP API.</summary>
     public static List<SlotRangeInfo> Describe(IEnumerable<SlotRange> ranges) =>

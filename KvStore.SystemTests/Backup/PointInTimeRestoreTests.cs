@@ -203,7 +203,7 @@ public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLi
         return await Cluster.WaitForLeaderAsync();
     }
 
-    // Follows docs/how-to/restore-a-cluster.md: kills all nodes, discards their data, restores and starts them. The
+    // Follows docs/how-to/backup.md: kills all nodes, discards their data, restores and starts them. The
     // arguments select the point, and the result is the tool's output.
     private async Task<JsonElement> RestoreAsync(params string[] point)
     {

@@ -40,7 +40,7 @@ public sealed class ReleaseTests : IAsyncLifetime
         await AssertValueAsync(Release, "Orhei");
     }
 
-    // The steps are those of docs/how-to/survive-a-zone-or-region.md.
+    // The steps are those of docs/how-to/kubernetes.md#recover-from-the-loss-of-a-majority.
     [Fact]
     public async Task A_read_replica_outlives_all_voters_and_can_be_scaled_away()
     {

@@ -21,7 +21,7 @@ public sealed class HiddenKeyNamesTests(ThreeShards shards) : IClassFixture<Thre
     [InlineData("EVAL \"return redis.call('SCAN', 0)\" 0")]
     public async Task A_command_that_reveals_names_is_denied(string command)
     {
-        var rules = File.ReadLines(Repository.GetPath("docs", "how-to", "manage-users.md"))
+        var rules = File.ReadLines(Repository.GetPath("docs", "how-to", "secure.md"))
             .Single(line => line.Contains("-randomkey", StringComparison.Ordinal))
             .Split('`')[1];
         using var redis = await shards.All[0].Nodes.Leader.ConnectRedisAsync();

@@ -6,7 +6,7 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Sharding;
 
-/// <summary>One shard is lost. The tests follow the advice in the errors, and docs/how-to/recover-a-shard.md.</summary>
+/// <summary>One shard is lost. The tests follow the advice in the errors, and docs/how-to/recover.md.</summary>
 [Trait(Speed.Trait, Speed.Medium)]
 public sealed class ShardReplacementTests(ITestOutputHelper output) : ShardDisasterTestBase
 {

@@ -119,7 +119,7 @@ public sealed class StalledMoveTests : SlotMoveTestBase
         var stall = MoveHealth.DescribeStall(move with { IsInterrupted = true }, target);
 
         Assert.DoesNotContain("Keep both shards running", stall);
-        Assert.Contains("recover-a-shard.md", stall);
+        Assert.Contains("recover.md#a-lost-shard", stall);
         await ResumeAsync(adding);
     }
 

@@ -21,7 +21,7 @@ internal sealed class ClusterDiagnosis(
         var unreachable = $"Only {followers.Count - silent.Count} of {followers.Count} followers respond to this "
             + $"leader, so another node may have been elected: try {List(silent)}.";
         var unusable = $"This leader cannot count on {List(withoutData)}, whose data is damaged or lost. "
-            + "See docs/how-to/repair-corruption.md.";
+            + "See docs/how-to/recover.md#corrupt-data.";
         return withoutData is [] ? unreachable : silent is [] ? unusable : $"{unreachable} {unusable}";
 
         static string List(List<Progress> followers) => string.Join(", ", followers.Select(each => each.Peer.Id));
@@ -148,9 +148,9 @@ internal sealed class ClusterDiagnosis(
         var hasCluster = raft.ClusterId.Length > 0 || raft.Peers.Any(peer => peer.CommitIndex > 0);
         return hasCluster && raft is { LastIndex: 0, IsStoreListed: false }
             ? "The cluster has no leader, and this node is empty, so it waits for the others to elect one. If they "
-                + "have lost their data too, see docs/how-to/restore-a-cluster.md."
+                + "have lost their data too, see docs/how-to/backup.md#restore-a-whole-cluster."
             : "The cluster has no leader, and is trying to elect one. If this persists, start the nodes that are down, "
-                + "and see docs/how-to/repair-corruption.md.";
+                + "and see docs/how-to/recover.md#corrupt-data.";
     }
 
     private string ListDisconnectedPeers() =>
@@ -165,7 +165,7 @@ internal sealed class ClusterDiagnosis(
 
     private string DescribeRemedy(List<string> withoutData)
     {
-        var damaged = $"{string.Join(", ", withoutData)} (see docs/how-to/repair-corruption.md)";
+        var damaged = $"{string.Join(", ", withoutData)} (see docs/how-to/recover.md#corrupt-data)";
         return (ListDisconnectedPeers(), withoutData) switch
         {
             (var down, []) => $"Start {down}",

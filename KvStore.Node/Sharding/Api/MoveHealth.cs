@@ -17,7 +17,7 @@ internal static class MoveHealth
             return context.TakeoverDuration < StallTimeout && context.WaitDuration < StallTimeout
                 ? null
                 : $"The move of slots from {move.Source} to {move.Target} cannot go on, because one of them was lost, "
-                    + $"restored or replaced. See docs/how-to/recover-a-shard.md. {context.Problem}".TrimEnd();
+                    + $"restored or replaced. See docs/how-to/recover.md#a-lost-shard. {context.Problem}".TrimEnd();
         }
 
         if (context.TakeoverDuration is var takeover && takeover >= StallTimeout)

@@ -173,7 +173,7 @@ public sealed class AclTests : IAsyncLifetime
     [Fact]
     public async Task The_example_user_of_the_security_guide_cannot_change_the_scripts_of_others()
     {
-        var example = File.ReadLines(Repository.GetPath("docs", "how-to", "manage-users.md"))
+        var example = File.ReadLines(Repository.GetPath("docs", "how-to", "secure.md"))
             .First(line => line.Contains("ACL SETUSER shop", StringComparison.Ordinal));
         await SetUserAsync(example[example.IndexOf("shop", StringComparison.Ordinal)..].Replace('\'', '"'));
         using var shop = await ConnectRedisAsync();

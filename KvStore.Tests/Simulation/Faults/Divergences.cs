@@ -131,7 +131,7 @@ internal sealed class Divergences(World world)
     }
 
     /// <summary>
-    /// Does what docs/how-to/repair-corruption.md says if a store was outvoted while the cluster was shrinking to two
+    /// Does what docs/how-to/recover.md says if a store was outvoted while the cluster was shrinking to two
     /// members, too few to rebuild it: the operator asks the other member to remove it.
     /// </summary>
     public void RemoveIfLeftInClusterOfTwo()

@@ -295,7 +295,8 @@ public sealed class RebuildTests
 
         Assert.Equal(
             "2 of 5 followers are reachable and can open their data; 3 are needed to confirm a write. Repair "
-                + "follower3, follower4, follower5 (see docs/how-to/repair-corruption.md), or lower the write quorum.",
+                + "follower3, follower4, follower5 (see docs/how-to/recover.md#corrupt-data), "
+                + "or lower the write quorum.",
             cluster.World.GetMachine("leader").Replica!.Status.Problem);
     }
 
@@ -311,7 +312,7 @@ public sealed class RebuildTests
 
         Assert.Equal(
             "1 of 3 nodes are reachable and have their data; 2 are needed to elect a leader. Start leader, or repair "
-                + "follower2 (see docs/how-to/repair-corruption.md).",
+                + "follower2 (see docs/how-to/recover.md#corrupt-data).",
             cluster.World.GetMachine("follower1").Replica!.Status.Problem);
     }
 

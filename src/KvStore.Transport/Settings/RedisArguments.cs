@@ -20,7 +20,7 @@ internal static partial class RedisArguments
 
     /// <summary>What to write in place of Redis's settings for TLS.</summary>
     public const string TlsAdvice =
-        "TLS_CERT_FILE and TLS_KEY_FILE turn on TLS for the Redis port: see docs/how-to/enable-tls.md.";
+        "TLS_CERT_FILE and TLS_KEY_FILE turn on TLS for the Redis port: see docs/how-to/secure.md#tls.";
 
     private const int DatabaseCount = 16;
 

@@ -3,7 +3,7 @@
 {{- $fullname := include "kvstore.fullname" . }}
 {{- $installed := dig "data" "nodes" "" (lookup "v1" "ConfigMap" .Release.Namespace $fullname) }}
 {{- if and $installed (ne (contains "=https://" $installed) .Values.tls.enabled) }}
-{{- fail "tls.enabled cannot change in an upgrade, because nodes with and without TLS cannot form one cluster. See \"TLS\" in docs/how-to/install-on-kubernetes.md." }}
+{{- fail "tls.enabled cannot change in an upgrade, because nodes with and without TLS cannot form one cluster. See \"TLS\" in docs/how-to/kubernetes.md." }}
 {{- end }}
 {{- $installedShards := dig "data" "shards" "1" (lookup "v1" "ConfigMap" .Release.Namespace $fullname) }}
 {{- if and $installed (eq (eq $installedShards "1") (not (empty .Shard))) }}

@@ -12,29 +12,30 @@ using StackExchange.Redis;
 /// <summary>Runs the sample application against the packed KvStore.Hosting package.</summary>
 public sealed partial class ShopTests
 {
-    private static readonly TimeSpan Timeout = TimeSpan.FromMinutes(4);
+    private const int TimeoutMs = 300_000;
 
-    [Fact]
+    [Fact(Timeout = TimeoutMs)]
     public async Task The_session_and_the_visitor_count_survive_a_leader_crash()
     {
-        var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Shop_AppHost>();
-        await using var app = await builder.BuildAsync();
-        await app.StartAsync().WaitAsync(Timeout);
-        await app.ResourceNotifications.WaitForResourceHealthyAsync("shop").WaitAsync(Timeout);
-        using var browser = new HttpClient { BaseAddress = app.GetEndpoint("shop"), Timeout = Timeout };
+        var cancellation = TestContext.Current.CancellationToken;
+        var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Shop_AppHost>(cancellation);
+        await using var app = await builder.BuildAsync(cancellation);
+        await app.StartAsync(cancellation);
+        await app.ResourceNotifications.WaitForResourceHealthyAsync("shop", cancellation);
+        using var browser = new HttpClient { BaseAddress = app.GetEndpoint("shop") };
         using var form = new FormUrlEncodedContent([new("name", "Ana")]);
-        var signIn = await browser.PostAsync("/name", form);
-        Assert.Contains("Hello, Ana", await signIn.Content.ReadAsStringAsync(), StringComparison.Ordinal);
+        var signIn = await browser.PostAsync("/name", form, cancellation);
+        Assert.Contains("Hello, Ana", await signIn.Content.ReadAsStringAsync(cancellation), StringComparison.Ordinal);
 
-        var crash = await app.ResourceCommands.ExecuteCommandAsync("kvstore-leader", "crash").WaitAsync(Timeout);
+        var crash = await app.ResourceCommands.ExecuteCommandAsync("kvstore-leader", "crash", cancellation);
         Assert.True(crash.Success, crash.Message);
-        var page = await browser.GetStringAsync("/");
+        var page = await browser.GetStringAsync("/", cancellation);
 
         Assert.Contains("Hello, Ana", page, StringComparison.Ordinal);
         Assert.Equal("2", VisitorCountRegex().Match(page).Value);
 
         // The cache is a database of its own, whose policy the new leader applies too.
-        var connectionString = await app.GetConnectionStringAsync("cache");
+        var connectionString = await app.GetConnectionStringAsync("cache", cancellation);
         using var cache = await ConnectionMultiplexer.ConnectAsync($"{connectionString},allowAdmin=true");
         Assert.True(await cache.GetDatabase().KeyExistsAsync("offer"));
         Assert.False(await cache.GetDatabase().KeyExistsAsync("visitors"));
@@ -42,24 +43,27 @@ public sealed partial class ShopTests
         Assert.Contains("maxmemory_policy:allkeys-lru", $"{info}", StringComparison.Ordinal);
     }
 
-    [Fact]
+    [Fact(Timeout = TimeoutMs)]
     public async Task Two_clusters_in_one_application_have_separate_data_and_TLS_settings()
     {
+        var cancellation = TestContext.Current.CancellationToken;
         const string PlaintextCluster = "kvstore";
         const string TlsCluster = "secure";
         using var certificate = CreateSelfSignedCertificate();
-        var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Shop_AppHost>();
-#pragma warning disable ASPIRECERTIFICATES001 // WithHttpsCertificate is experimental.
+        var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Shop_AppHost>(cancellation);
+#pragma warning disable ASPIRECERTIFICATES001 // The certificate methods are experimental.
         builder.AddKvStore(TlsCluster).WithFollowers(1).WithFollowers(2).WithHttpsCertificate(certificate);
+
+        // By default, a cluster uses TLS on a machine that trusts the developer certificate.
+        builder.CreateResourceBuilder<KvStoreResource>(PlaintextCluster).WithFollowers(2).WithoutHttpsCertificate();
 #pragma warning restore ASPIRECERTIFICATES001
-        builder.CreateResourceBuilder<KvStoreResource>(PlaintextCluster).WithFollowers(2);
-        await using var app = await builder.BuildAsync();
-        await app.StartAsync().WaitAsync(Timeout);
+        await using var app = await builder.BuildAsync(cancellation);
+        await app.StartAsync(cancellation);
 
         foreach (var name in new[] { PlaintextCluster, TlsCluster })
         {
-            await app.ResourceNotifications.WaitForResourceHealthyAsync(name).WaitAsync(Timeout);
-            var options = ConfigurationOptions.Parse((await app.GetConnectionStringAsync(name))!);
+            await app.ResourceNotifications.WaitForResourceHealthyAsync(name, cancellation);
+            var options = ConfigurationOptions.Parse((await app.GetConnectionStringAsync(name, cancellation))!);
             options.CertificateValidation += (_, remote, _, _) => remote?.GetCertHashString() == certificate.Thumbprint;
             Assert.Equal(name == TlsCluster, options.Ssl);
             using var redis = await ConnectionMultiplexer.ConnectAsync(options);
@@ -70,20 +74,21 @@ public sealed partial class ShopTests
         }
     }
 
-    [Fact]
+    [Fact(Timeout = TimeoutMs)]
     public async Task AddRedisClient_reaches_every_shard_with_TLS_and_a_password()
     {
+        var cancellation = TestContext.Current.CancellationToken;
         using var certificate = CreateSelfSignedCertificate();
-        var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Shop_AppHost>();
+        var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Shop_AppHost>(cancellation);
         var kvstore = builder.CreateResourceBuilder<KvStoreResource>("kvstore").WithFollowers(0);
 #pragma warning disable ASPIRECERTIFICATES001 // WithHttpsCertificate is experimental.
         kvstore.WithShards(2).WithHttpsCertificate(certificate);
 #pragma warning restore ASPIRECERTIFICATES001
-        await using var app = await builder.BuildAsync();
-        await app.StartAsync().WaitAsync(Timeout);
-        await app.ResourceNotifications.WaitForResourceHealthyAsync("cache").WaitAsync(Timeout);
+        await using var app = await builder.BuildAsync(cancellation);
+        await app.StartAsync(cancellation);
+        await app.ResourceNotifications.WaitForResourceHealthyAsync("cache", cancellation);
         var client = Host.CreateEmptyApplicationBuilder(settings: null);
-        client.Configuration["ConnectionStrings:cache"] = await app.GetConnectionStringAsync("cache");
+        client.Configuration["ConnectionStrings:cache"] = await app.GetConnectionStringAsync("cache", cancellation);
         client.AddRedisClient("cache", configureOptions: options =>
         {
             Assert.True(options is { Ssl: true, Password.Length: > 0, DefaultDatabase: 1 });

@@ -3,13 +3,14 @@ using KvStore.Tests.Telemetry;
 /// <summary>Checks that a trace runs from the shop's HTTP request to the disk of each follower.</summary>
 public sealed class TraceTests
 {
-    private static readonly TimeSpan Timeout = TimeSpan.FromMinutes(4);
+    private const int TimeoutMs = 300_000;
 
-    [Fact]
+    [Fact(Timeout = TimeoutMs)]
     public async Task The_request_is_an_ancestor_of_each_followers_fsync()
     {
+        var cancellation = TestContext.Current.CancellationToken;
         await using var telemetry = await OtlpReceiver.StartAsync();
-        var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Shop_AppHost>();
+        var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Shop_AppHost>(cancellation);
         builder.CreateResourceBuilder<KvStoreResource>("kvstore").WithFollowers(2);
         foreach (var resource in builder.Resources.OfType<IResourceWithEnvironment>())
         {
@@ -18,15 +19,16 @@ public sealed class TraceTests
                 .WithEnvironment("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc");
         }
 
-        await using var app = await builder.BuildAsync();
-        await app.StartAsync().WaitAsync(Timeout);
-        await app.ResourceNotifications.WaitForResourceHealthyAsync("shop").WaitAsync(Timeout);
-        using var browser = new HttpClient { BaseAddress = app.GetEndpoint("shop"), Timeout = Timeout };
+        await using var app = await builder.BuildAsync(cancellation);
+        await app.StartAsync(cancellation);
+        await app.ResourceNotifications.WaitForResourceHealthyAsync("shop", cancellation);
+        using var browser = new HttpClient { BaseAddress = app.GetEndpoint("shop") };
 
-        await browser.GetStringAsync("/");
+        await browser.GetStringAsync("/", cancellation);
 
         await telemetry.WaitForTraceAsync(
-            trace => trace.Count(span => span.Name == "append" && DescendsFromRequest(span, trace)) == 2, Timeout);
+            trace => trace.Count(span => span.Name == "append" && DescendsFromRequest(span, trace)) == 2,
+            TimeSpan.FromMinutes(2));
     }
 
     private static bool DescendsFromRequest(ReceivedSpan span, IReadOnlyList<ReceivedSpan> trace) =>

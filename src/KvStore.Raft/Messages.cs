@@ -4,7 +4,7 @@ namespace KvStore.Raft;
 
 /// <summary>
 /// An immutable message between nodes. This base type is the header, which <see cref="RaftNode"/> fills in for every
-/// message that it emits. docs/replication.md describes when each message is sent.
+/// message that it emits. The rules in docs/replication.md say when messages are sent.
 /// </summary>
 /// <remarks>The JSON names of all message properties are part of the wire format and must not change.</remarks>
 public abstract record Message

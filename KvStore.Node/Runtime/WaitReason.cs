@@ -2,7 +2,7 @@ namespace KvStore.Node.Runtime;
 
 /// <summary>
 /// Why a write that has reached the replication loop is not in the log yet. Traces and metrics use these names, and
-/// docs/reference/waits.md gives the deadline of each.
+/// docs/reference/telemetry.md#why-a-write-waits gives the deadline of each.
 /// </summary>
 internal enum WaitReason
 {

@@ -1,6 +1,6 @@
 namespace KvStore.Node.Telemetry;
 
-/// <summary>The conditions for which a node raises an alarm. docs/reference/metrics.md lists them.</summary>
+/// <summary>The conditions for which a node raises an alarm. docs/reference/telemetry.md#alarms lists them.</summary>
 internal enum AlarmKind
 {
     /// <summary>The quota is exceeded, so writes that grow the data are refused.</summary>

@@ -70,7 +70,7 @@ public sealed partial class MonitoringFilesTests
 
         var families = MetricFamily().Matches(exported).Select(family => family.Groups["name"].Value).ToList();
         Assert.NotEmpty(families);
-        Assert.Empty(families.Except(FindNames(ReadReference("metrics.md"))));
+        Assert.Empty(families.Except(FindNames(ReadReference("telemetry.md"))));
     }
 
     private static string ReadFile(string path) => File.ReadAllText(Repository.GetPath("deploy", "monitoring", path));

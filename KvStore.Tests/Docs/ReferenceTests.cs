@@ -49,7 +49,7 @@ public sealed partial class ReferenceTests
     [Fact]
     public void The_reference_explains_every_reason_for_which_a_write_waits()
     {
-        var reference = File.ReadAllText(Repository.GetPath("docs", "reference", "waits.md"));
+        var reference = File.ReadAllText(Repository.GetPath("docs", "reference", "telemetry.md"));
 
         var reasons = Enum.GetValues<WaitReason>().Except([WaitReason.None]).Select(NodeMetrics.GetName);
 

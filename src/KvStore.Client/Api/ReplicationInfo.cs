@@ -79,7 +79,7 @@ public sealed record LeaderChangeInfo(string Reason, string Description);
 /// <param name="Role">Always <c>follower</c>.</param>
 /// <param name="Term">The term of the leader that it follows, or null while the follower is unreachable.</param>
 /// <param name="Address">The URL that the follower advertises to clients.</param>
-/// <param name="State">One of the states listed in docs/reference/health-checks.md, such as <c>healthy</c>.</param>
+/// <param name="State">One of the states listed in docs/reference/telemetry.md, such as <c>healthy</c>.</param>
 /// <param name="Cause">The reason for a state other than <c>healthy</c>.</param>
 /// <param name="Paused">Whether an operator has paused the replication to it.</param>
 /// <param name="StoreId">Identifies the follower's copy of the data; null until it has connected.</param>

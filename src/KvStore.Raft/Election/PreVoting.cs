@@ -4,6 +4,23 @@ namespace KvStore.Raft;
 /// Finds out, without changing any term, whether this node could win an election, and answers the same question for
 /// its peers (Rule 2). The responses lead to a campaign, a log fetch (Rule 5) or a bootstrap (Rule 11).
 /// </summary>
+/// <remarks>
+/// <para>
+/// Candidates keep out of each other's way. A peer that has granted a pre-vote delays an imminent round of its own by a
+/// quarter of the interval. If two rounds cross, the node with the newer log goes on; with equal logs the preferred
+/// leader does, or else the node with the lower ID. The other abandons its round, but at most once per timeout.
+/// </para>
+/// <para>
+/// A node that has just voted neither grants pre-votes nor campaigns for 1.5 s, unless its candidate disconnects or
+/// gives up. Otherwise the winner could be deposed before its voters have heard from it.
+/// </para>
+/// <para>
+/// After a split vote, the deciding voter may have a very slow disk, and a new election among the others is then
+/// faster. So if a majority of the voters has answered within a time t without electing the candidate, it waits only
+/// another t plus the yield timeout, instead of 4 s. A candidate that has lost three times in a row waits for 2.5 s, so
+/// that its voters are free to elect another node.
+/// </para>
+/// </remarks>
 internal sealed class PreVoting(
     RaftState state, ElectionTimer timer, Election election, Membership membership, SnapshotTransfer snapshots)
 {

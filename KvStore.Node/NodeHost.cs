@@ -9,7 +9,8 @@ namespace KvStore.Node;
 /// </summary>
 /// <remarks>
 /// Nearly every service holds something that it has read from the store, so all of them are replaced with it. The
-/// listeners are closed for a fraction of a second.
+/// listeners are closed for a fraction of a second. In a recovery, which can take long, a <see cref="RecoveryServer"/>
+/// answers meanwhile.
 /// </remarks>
 internal static class NodeHost
 {
@@ -35,7 +36,9 @@ internal static class NodeHost
         var mustReopen = true;
         while (mustReopen && !stopping.IsCancellationRequested)
         {
-            await using var node = NodeApplication.Build(args, AddLastingServices);
+            await using var node = supervisor is { HasRecoveryRequest: true }
+                ? await RecoverAsync(args, time, AddLastingServices)
+                : NodeApplication.Build(args, AddLastingServices);
             supervisor = node.Services.GetRequiredService<StoreSupervisor>();
             await node.StartServicesAsync();
             await Task.Run(FailoverWarmUp.Run, CancellationToken.None);
@@ -59,6 +62,22 @@ internal static class NodeHost
             {
                 services.AddSingleton(supervisor);
             }
+        }
+    }
+
+    // Building the node opens its store, which carries the recovery out. The node listens only once it is started.
+    private static async Task<WebApplication> RecoverAsync(
+        string[] args, TimeProvider time, Action<IServiceCollection> configureServices)
+    {
+        await using var server = RecoveryServer.Build(args, time);
+        await server.StartAsync();
+        try
+        {
+            return await Task.Run(() => NodeApplication.Build(args, configureServices));
+        }
+        finally
+        {
+            await server.StopAsync(new CancellationToken(canceled: true)); // No client's request is worth a wait.
         }
     }
 

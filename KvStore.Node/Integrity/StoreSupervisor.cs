@@ -47,6 +47,9 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
     /// <summary>Why the last recovery has left the store in its old cluster; null if none has. Thread-safe.</summary>
     public string? RecoveryFailure => _recoveryFailure;
 
+    /// <summary>Whether the next <see cref="Open"/> moves the store to a new cluster. Thread-safe.</summary>
+    public bool HasRecoveryRequest => Volatile.Read(ref _recovery) is not null;
+
     /// <summary>Makes <see cref="Poll"/> ask for the store to be reopened. Thread-safe.</summary>
     public void RequestReopen() => _isReopenRequested = true;
 
@@ -151,7 +154,7 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
         var uptime = time.GetElapsedTime(_openedAt);
         return health.Failure switch
         {
-            _ when health.MayRebuild || _isReopenRequested || Volatile.Read(ref _recovery) is not null => true,
+            _ when health.MayRebuild || _isReopenRequested || HasRecoveryRequest => true,
             DiskFullException => uptime >= _reopenDelay && directory.HasRoom(),
             CorruptionException => uptime >= _reopenDelay,
             _ => _state == StoreState.Placeholder && uptime >= PlaceholderPeriod,

@@ -83,6 +83,41 @@ public sealed class RecoverFromBackupsTests(ITestOutputHelper output) : IAsyncLi
         Assert.Equal(":1", await Replica.ExecuteAsync("EXISTS early late later"));
     }
 
+    [LinuxFact("mkfifo")]
+    public async Task The_survivor_is_alive_but_unhealthy_while_it_reads_the_backups_and_can_be_stopped()
+    {
+        var stalled = SegmentFiles.Max(StringComparer.Ordinal)!;
+        await _cluster.WriteAsync("later", "archived");
+        await WaitUntilArchivedAsync();
+        await LoseVoterAsync();
+        Directory.Delete(Path.Combine(ClusterFolder, "snapshots"), recursive: true);
+
+        // Opening a pipe waits for a writer, and this one gets none.
+        File.Delete(stalled);
+        (await ChildProcess.RunAsync("mkfifo", [stalled], Eventually.Deadline)).EnsureSuccess();
+        var request = new
+        {
+            cluster_id = Path.GetFileName(ClusterFolder),
+            new_cluster_id = Guid.NewGuid(),
+            source = "far",
+        };
+        using var http = new HttpClient { BaseAddress = new Uri(Replica.Url) };
+        http.DefaultRequestHeaders.Authorization = new("Bearer", _cluster.Secret);
+
+        (await http.PostAsync("/admin/recovery", request)).AssertJson(HttpStatusCode.Accepted);
+
+        var health = await Eventually.WaitForAsync(
+            () => Eventually.SucceedsAsync(() => http.FetchAsync("/health")),
+            response => response.Text.Contains("is moving to a recovered cluster", StringComparison.Ordinal),
+            response => response.Text,
+            "the recovery to begin");
+        Assert.Equal("unhealthy", health.AssertJson(HttpStatusCode.ServiceUnavailable).GetString("status"));
+        Assert.Equal(HttpStatusCode.OK, (await http.FetchAsync("/alive")).Status);
+        var write = (await http.PutKeyAsync("k", "v")).AssertProblem(HttpStatusCode.ServiceUnavailable);
+        Assert.Equal("rejected", write.GetString("outcome"));
+        await Replica.StopAsync();
+    }
+
     private async Task WaitUntilArchivedAsync()
     {
         _lastIndex = await _cluster.GetLastIndexAsync();

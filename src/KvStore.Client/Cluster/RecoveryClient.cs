@@ -103,7 +103,7 @@ public sealed class RecoveryClient(ClusterClient cluster)
 
         throw new NodeException(
             $"The node at {address} has not moved to the new cluster. It may still be reading the backups. See its "
-            + "log, and repeat the command once the node answers again.");
+            + "log, and repeat the command once the node has finished.");
     }
 
     private async Task ThrowIfFailedAsync(Uri address, CancellationToken cancellationToken)

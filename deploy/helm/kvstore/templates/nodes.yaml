@@ -58,11 +58,9 @@ spec:
             failureThreshold: 600
             terminationGracePeriodSeconds: 30
           # Only an unresponsive process is restarted. A restart rarely fixes a problem that /health reports.
-          # A node is silent while a recovery reads the backups, and one whose threads stall exits by itself.
           livenessProbe:
             httpGet: {path: /alive, port: http, scheme: {{ upper $scheme }}}
             timeoutSeconds: 5
-            failureThreshold: 60
             terminationGracePeriodSeconds: 30
           # Succeeds once the node has rejoined and caught up, which is when a rollout or a drain may stop the next one.
           readinessProbe:

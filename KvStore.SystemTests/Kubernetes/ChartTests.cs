@@ -33,6 +33,17 @@ public sealed class ChartTests
         extraVolumeMounts: [{name: extra, mountPath: /extra}]
         """;
 
+    // A rollout of parallel pods ignores those that are already down, so only the pod itself can keep the majority.
+    [Fact]
+    public async Task A_voter_that_is_told_to_stop_waits_until_the_others_can_spare_it()
+    {
+        var pod = (await RenderedChart.CreateAsync("")).Nodes.Spec.Template.Spec;
+
+        var hook = string.Join(' ', pod.Containers.Single().Lifecycle.PreStop.Exec.Command);
+        Assert.Contains("kvstore member wait-to-stop \"$NODE_ID\"", hook, StringComparison.Ordinal);
+        Assert.True(pod.TerminationGracePeriodSeconds >= TimeSpan.FromDays(1).TotalSeconds);
+    }
+
     [Theory]
     [InlineData("")]
     [InlineData(Everything)]

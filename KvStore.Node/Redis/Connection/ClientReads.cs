@@ -25,6 +25,15 @@ internal sealed class ClientReads(RedisConnection connection)
         private set;
     }
 
+    /// <summary>The error for a script that declares writes while it runs on a follower; null to run it.</summary>
+    public string? ScriptRedirect { get; private set; }
+
+    /// <summary>Returns the <c>REDIRECT</c> for a write, if this is a follower and the client asked for it.</summary>
+    public string? FindRedirect() => connection is { FollowsRedirects: true, Server.Shards: null }
+        && connection.FindRemoteLeader() is { } leaderId
+            ? _server.FormatRedirect(leaderId)
+            : null;
+
     /// <summary>Serves a read, on the current thread if it can, and adds its reply to the reply queue.</summary>
     /// <returns>A task that completes when the client's next command may start.</returns>
     public ValueTask ExecuteAsync(DataHandler handler, Arguments request)
@@ -134,6 +143,7 @@ internal sealed class ClientReads(RedisConnection connection)
     public async Task<Reply> RunOnFollowerAsync(DataHandler handler, Arguments request, string leaderId)
     {
         ReadOnlyError = _server.FormatReadOnlyError(leaderId);
+        ScriptRedirect = FindRedirect();
         try
         {
             return await ReadAsync(handler, request);
@@ -141,6 +151,7 @@ internal sealed class ClientReads(RedisConnection connection)
         finally
         {
             ReadOnlyError = null;
+            ScriptRedirect = null;
         }
     }
 

@@ -123,6 +123,10 @@ internal sealed record RedisServer(
         return $"READONLY You can't write against a read only replica. The leader is {leader}.";
     }
 
+    /// <summary>Returns Valkey's error for a write on a follower; null if the leader's address is unknown.</summary>
+    public string? FormatRedirect(string leaderId) =>
+        Peers.Find(leaderId)?.RedisUrl is { } leader ? $"REDIRECT {leader.IdnHost}:{leader.Port}" : null;
+
     public void Dispose()
     {
         InlineReads.Dispose();

@@ -382,8 +382,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     private Reply CreateReadOnlyError(string leaderId)
     {
         var server = _connection.Server;
-        return Reply.Error(_isRedirected && server.Peers.Find(leaderId)?.RedisUrl is { } leader
-            ? $"REDIRECT {leader.IdnHost}:{leader.Port}"
-            : server.FormatReadOnlyError(leaderId));
+        var redirect = _isRedirected ? server.FormatRedirect(leaderId) : null;
+        return Reply.Error(redirect ?? server.FormatReadOnlyError(leaderId));
     }
 }

@@ -115,9 +115,10 @@ internal sealed class MultiTransaction(MultiState multi)
             multi.Slot = RequestSlots.Combine(multi.Slot, RequestSlots.Find(command, request));
         }
 
-        if (caller.ReadOnlyError is { } readOnly && command.NeedsLeader(request))
+        var refusal = caller.ReadOnlyError ?? (caller as RedisConnection)?.Reads.FindRedirect();
+        if (refusal is not null && command.NeedsLeader(request))
         {
-            return readOnly;
+            return refusal;
         }
 
         multi.Add(command, request);

@@ -100,6 +100,30 @@ public sealed class ClientStateTests(ProxiedCluster cluster) : IClassFixture<Pro
         Assert.Equal("$-1", await redis.ExecuteAsync("GET k"));
     }
 
+    // The replies are those of a replica of Valkey 9.1.
+    [Fact]
+    public async Task A_follower_redirects_scripts_that_declare_writes_and_the_writes_of_a_transaction()
+    {
+        const string Library = "#!lua name=redirected\nredis.register_function('writer', function() return 1 end) "
+            + "redis.register_function{function_name='reader', callback=function() return 1 end, flags={'no-writes'}}";
+        Assert.Equal("$10 redirected", await cluster.Nodes.Leader.ExecuteAsync($"FUNCTION LOAD \"{Library}\""));
+        using var redis = await cluster.Nodes.Followers[0].ConnectRedisAsync();
+        await Eventually.IsTrueAsync("the library", async () => await redis.ExecuteAsync("FCALL writer 0") == ":1");
+        var redirect = $"-REDIRECT 127.0.0.1:{cluster.Nodes.GetRedisPort("leader")}";
+
+        Assert.Equal("+OK", await redis.ExecuteAsync("CLIENT CAPA redirect"));
+
+        Assert.Equal(redirect, await redis.ExecuteAsync("FCALL writer 0"));
+        Assert.Equal(redirect, await redis.ExecuteAsync("EVAL \"#!lua\nreturn redis.call('set','k',1)\" 0"));
+        Assert.Equal(":1", await redis.ExecuteAsync("FCALL reader 0"));
+        Assert.Equal(":1", await redis.ExecuteAsync("EVAL \"#!lua flags=no-writes\nreturn 1\" 0"));
+        Assert.Equal(":1", await redis.ExecuteAsync("EVAL \"return 1\" 0"));
+        Assert.StartsWith("-READONLY", await redis.ExecuteAsync("EVAL \"return redis.call('set','k',1)\" 0"));
+        Assert.Equal(
+            ["+OK", redirect, "-EXECABORT Transaction discarded because of previous errors."],
+            await redis.ExecutePipelineAsync("MULTI", "SET k v", "EXEC"));
+    }
+
     // Returns the client's ID.
     private async Task<string> BlockAsync(RedisClient client, string command)
     {

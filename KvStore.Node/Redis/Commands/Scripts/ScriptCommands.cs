@@ -105,8 +105,11 @@ internal static class ScriptCommands
     {
         if (txn.Catalog.Slots is not { } slots)
         {
+            var onFlags = !isReadOnly && txn.Caller is RedisConnection { Reads.ScriptRedirect: { } redirect }
+                ? RedirectWriters(redirect)
+                : null;
             return ScriptEngine.Run(
-                script, ExecuteFromScript, txn, request, keyCount, isReadOnly, functionName, memory);
+                script, ExecuteFromScript, txn, request, keyCount, isReadOnly, functionName, memory, onFlags);
         }
 
         var guard = new ScriptSlotGuard(slots, IRedisCaller.Require(txn).Commands, ExecuteFromScript, request);
@@ -114,6 +117,15 @@ internal static class ScriptCommands
         return ScriptEngine.Run(
             script, guard.Execute, txn, request, keyCount, isReadOnly, functionName, memory, guard.OnFlags);
     }
+
+    // As in Valkey, the flags decide. A script without a shebang line has none, and gets READONLY at its first write.
+    private static Action<IReadOnlyList<string>> RedirectWriters(string redirect) => flags =>
+    {
+        if (!flags.Contains("no-writes"))
+        {
+            throw new ScriptLimitException(redirect);
+        }
+    };
 
     private static Reply Eval(Transaction txn, Arguments request, bool isReadOnly)
     {

@@ -32,6 +32,7 @@ public sealed class ReplyTableTests
 
     [Theory]
     [MemberData(nameof(LaterCommandTests.ValkeyTables), MemberType = typeof(LaterCommandTests))]
+    [MemberData(nameof(LaterCommandContextTests.ValkeyTables), MemberType = typeof(LaterCommandContextTests))]
     [MemberData(nameof(CommandLogTests.ValkeyTables), MemberType = typeof(CommandLogTests))]
     public async Task Valkey_gives_these_replies(string subject, string table)
     {

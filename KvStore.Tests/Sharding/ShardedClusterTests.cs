@@ -25,6 +25,23 @@ public sealed class ShardedClusterTests(ThreeShards shards) : IClassFixture<Thre
     public Task A_shard_answers_as_a_master_of_Redis_Cluster_does(string line) =>
         ClusterReplies.AssertAsync(line, [.. shards.All.Select(shard => shard.RedisAddress)]);
 
+    // The Redis of the nightly comparison lacks these commands. The keys b and f have different slots of this shard.
+    [Theory]
+    [InlineData("LMOVEM b f LEFT LEFT; BLMOVEM b f LEFT LEFT 0 → -CROSSSLOT … -CROSSSLOT …")]
+    [InlineData("SUNIONCARD 2 b f; SDIFFCARD 2 b f → -CROSSSLOT … -CROSSSLOT …")]
+    [InlineData("XREAD MAXCOUNT 1 STREAMS b f 0 0 → -CROSSSLOT …")]
+    [InlineData("DELIFEQ a v; HSETEX a NX FIELDS 1 f v → -MOVED 15495 @3 -MOVED 15495 @3")]
+    [InlineData("LMOVEM a {a}1 LEFT LEFT; BLMOVEM a {a}1 LEFT LEFT 0 → -MOVED 15495 @3 -MOVED 15495 @3")]
+    [InlineData("SUNIONCARD 1 a; SDIFFCARD 1 a → -MOVED 15495 @3 -MOVED 15495 @3")]
+    [InlineData("XREAD MAXCOUNT 1 STREAMS a 0 → -MOVED 15495 @3")]
+    [InlineData("SUNIONCARD 2 {b}x {b}y LIMIT 1; DELIFEQ {b}x a; LMOVEM {b}x {b}y LEFT LEFT → :0 :0 *-1")]
+    [InlineData("COMMANDLOG LEN large-reply → :…")]
+    [InlineData("MULTI; DELIFEQ b v; SDIFFCARD 1 f; EXEC → +OK +QUEUED +QUEUED -CROSSSLOT …")]
+    [InlineData("EVAL \"return redis.pcall('delifeq','a','v')\" 0 → -ERR Script attempted to access a non local…")]
+    [InlineData("EVAL \"return redis.pcall('lmovem','b','f','LEFT','LEFT')\" 0 → -ERR Command 'lmovem' in script…")]
+    public Task The_later_commands_are_routed_by_their_keys(string line) =>
+        ClusterReplies.AssertAsync(line, [.. shards.All.Select(shard => shard.RedisAddress)]);
+
     [Fact]
     public async Task All_shards_and_their_followers_describe_the_same_cluster()
     {

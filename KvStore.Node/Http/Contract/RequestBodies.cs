@@ -4,15 +4,15 @@ namespace KvStore.Node.Http;
 /// <param name="IfMatch">The ETag that the key must have (quotes optional), or <c>*</c> if the key must exist.</param>
 /// <param name="IfNoneMatch">An ETag that the key must not have, or <c>*</c> if the key must not exist.</param>
 internal record PutBody(
-    string Key, string? Value, byte[]? ValueBase64, double? TtlSeconds, string? IfMatch, string? IfNoneMatch);
+    Utf8Text Key, Utf8Text? Value, byte[]? ValueBase64, double? TtlSeconds, string? IfMatch, string? IfNoneMatch);
 
 /// <summary>The request body of <c>POST /batch</c>.</summary>
 internal sealed record BatchBody(IReadOnlyList<BatchWrite> Writes);
 
 /// <summary>One put or delete in a batch.</summary>
 internal sealed record BatchWrite(
-    string Key,
-    string? Value,
+    Utf8Text Key,
+    Utf8Text? Value,
     byte[]? ValueBase64,
     double? TtlSeconds,
     bool? Delete,

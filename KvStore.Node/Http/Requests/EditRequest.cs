@@ -103,6 +103,6 @@ internal sealed class EditRequest(int database, byte[] key, Arguments[] commands
 
     // A DataEdit, whose bytes can also be given as text.
     private sealed record Body(
-        string? Operation, string? Type, string? Key, string? Name, string? Value, string? IfMatch, string? IfNoneMatch,
-        byte[]? KeyBase64, byte[]? NameBase64, byte[]? ValueBase64);
+        string? Operation, string? Type, Utf8Text? Key, Utf8Text? Name, Utf8Text? Value, string? IfMatch,
+        string? IfNoneMatch, byte[]? KeyBase64, byte[]? NameBase64, byte[]? ValueBase64);
 }

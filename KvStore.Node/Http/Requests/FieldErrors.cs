@@ -33,7 +33,7 @@ internal sealed class FieldErrors
     }
 
     /// <summary>Returns the bytes of a required value: its text, or the field <c>NAME_base64</c>.</summary>
-    public byte[] RequireBytes(string name, string? text, byte[]? decoded)
+    public byte[] RequireBytes(string name, Utf8Text? text, byte[]? decoded)
     {
         if (decoded is null)
         {
@@ -44,7 +44,7 @@ internal sealed class FieldErrors
             Add(name, $"cannot be combined with '{name}_base64'. Send only one of them.");
         }
 
-        var value = decoded ?? Encoding.UTF8.GetBytes(text ?? "");
+        var value = decoded ?? text?.Bytes ?? [];
         if (value.Length > ApiLimits.MaxValueBytes)
         {
             _status = StatusCodes.Status413PayloadTooLarge;

@@ -135,13 +135,19 @@ internal static class JsonBody
 
     private static T? Parse<T>(ReadOnlySpan<byte> body, Endpoint? endpoint)
     {
-        CheckSyntax(body);
+        // A smaller body cannot have too many tokens, so it is read a second time only to explain an error.
+        if (body.Length > MaxTokens)
+        {
+            CheckSyntax(body);
+        }
+
         try
         {
             return JsonSerializer.Deserialize<T>(body, Options);
         }
         catch (JsonException e)
         {
+            CheckSyntax(body);
             throw Explain(e, e.Path![1..], Options.GetTypeInfo<T>(), prefix: "", endpoint);
         }
     }
@@ -202,11 +208,11 @@ internal static class JsonBody
 
     private static string Describe(Type type) => Type.GetTypeCode(type) switch
     {
-        TypeCode.String => "a JSON string of valid UTF-8, without unpaired surrogates",
+        _ when type == typeof(byte[]) => "base64 in the standard alphabet of RFC 4648 (+ and /), with = padding",
         TypeCode.Boolean => "true or false",
         TypeCode.Int32 => "an integer, such as 3",
         TypeCode.Double => "a number",
-        _ => "base64 in the standard alphabet of RFC 4648 (+ and /), with = padding",
+        _ => "a JSON string of valid UTF-8, without unpaired surrogates",
     };
 
     private sealed record EmptyBody;

@@ -18,9 +18,11 @@ internal static class OpenApiExtensions
     public static void AddOpenApiDocument(this IServiceCollection services) => services.AddOpenApi(options =>
     {
         options.OpenApiVersion = OpenApiSpecVersion.OpenApi3_1; // The API needs nothing of 3.2, which fewer tools read.
+        options.CreateSchemaReferenceId =
+            type => type.Type == typeof(Utf8Text) ? null : OpenApiOptions.CreateDefaultSchemaReferenceId(type);
         options.AddDocumentTransformer(DescribeApiAsync)
             .AddOperationTransformer(AddErrorResponseAsync)
-            .AddSchemaTransformer(MakeNullablePropertiesOptionalAsync);
+            .AddSchemaTransformer(CorrectSchemaAsync);
     });
 
     /// <summary>Declares the key in the path, which <see cref="RequestRewriting"/> decodes.</summary>
@@ -125,10 +127,16 @@ internal static class OpenApiExtensions
         };
     }
 
-    // The generator marks every constructor parameter as required, but responses omit properties that are null.
-    private static Task MakeNullablePropertiesOptionalAsync(
+    private static Task CorrectSchemaAsync(
         OpenApiSchema schema, OpenApiSchemaTransformerContext context, CancellationToken cancellationToken)
     {
+        // The generator cannot tell what a custom converter reads.
+        if (context.JsonPropertyInfo is { } field && field.PropertyType == typeof(Utf8Text))
+        {
+            schema.Type = field.IsGetNullable ? JsonSchemaType.String | JsonSchemaType.Null : JsonSchemaType.String;
+        }
+
+        // It marks every constructor parameter as required, but responses omit properties that are null.
         var nullableProperties = context.JsonTypeInfo.Properties.Where(property => property.IsGetNullable);
         schema.Required?.ExceptWith(nullableProperties.Select(property => property.Name));
         return Task.CompletedTask;

@@ -140,10 +140,10 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
         return hash.GetCurrentHashAsUInt64();
     }
 
-    private static byte[] ReadKey(string? text, FieldErrors errors)
+    private static byte[] ReadKey(Utf8Text? text, FieldErrors errors)
     {
         errors.Require("key", text);
-        var key = Encoding.UTF8.GetBytes(text ?? "");
+        var key = text?.Bytes ?? [];
         if (key.Length is 0 or > Limits.MaxTextKeyBytes)
         {
             errors.Add("key", $"must be 1 to {Limits.MaxTextKeyBytes} bytes of UTF-8, but is {key.Length} bytes.");

@@ -8,6 +8,8 @@ namespace KvStore.Node.Configuration;
 internal static class RedisFiles
 {
     private const string AofFolder = "appendonlydir";
+    private const string PasswordAdvice =
+        ", with the node's password as PASSWORD, percent-encoded (@ is %40, / is %2F)";
     private const int LoaderPort = 6400;
 
     // Bitnami's images keep the files in /bitnami/redis/data, and any of those folders can be the volume.
@@ -39,7 +41,7 @@ internal static class RedisFiles
                     [
                         $"{folder} has Redis's data, which a node does not load by itself. Nothing was changed.",
                         $"Start the node without --dir and with DATA_DIR={store}, or move Redis's files away. "
-                            + "Then import them.",
+                            + $"Then import them{(options.RedisPassword is null ? "" : PasswordAdvice)}.",
                         .. steps,
                     ];
                     throw new StorageException(string.Join(Environment.NewLine, lines));
@@ -86,9 +88,9 @@ internal static class RedisFiles
 
     private static string FormatTarget(NodeOptions options)
     {
-        var scheme = options.Certificates is null ? "redis" : "rediss";
+        var (scheme, host) =
+            options.Certificates?.LocalCertificate is null ? ("redis", "localhost") : ("rediss", options.PeerUrl.Host);
         var password = options.RedisPassword is null ? "" : ":PASSWORD@";
-        var host = options.Certificates is null ? "localhost" : options.PeerUrl.Host;
         return $"{scheme}://{password}{host}:{(options.RedisPort is > 0 and var port ? $"{port}" : "REDIS_PORT")}";
     }
 

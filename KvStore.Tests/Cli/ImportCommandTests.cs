@@ -172,7 +172,7 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
 
         (await KvStoreCli.RunAsync(command)).AssertError(1, "TLS_CA_CERT_FILE");
         (await KvStoreCli.RunAsync(["import", Target, "--to", $"rediss://{address}"], environment, TestRun.Token))
-            .AssertError(1, "requires a password");
+            .AssertError(1, $"requires a password. Pass it as rediss://:PASSWORD@{address}, percent-encoded");
         var rejected = await KvStoreCli.RunAsync(
             ["import", Target, "--to", $"rediss://:guess@{address}"], environment, TestRun.Token);
         rejected.AssertError(1, "WRONGPASS");

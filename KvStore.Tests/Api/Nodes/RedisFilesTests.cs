@@ -1,3 +1,4 @@
+using System.Net;
 using KvStore.Storage;
 using KvStore.Tests.Cli;
 
@@ -30,6 +31,31 @@ public sealed class RedisFilesTests : IDisposable
         string[] arguments = [.. lines[^1].Trim().Split(' ')[1..].Select(word => word.Trim('\''))];
         (await KvStoreCli.RunAsync(arguments)).AssertSuccess();
         Assert.Equal("$6 Soroca", await node.ExecuteAsync("GET city"));
+    }
+
+    [Fact]
+    [Trait(Needs.Trait, Needs.Certificates)]
+    public async Task The_steps_work_for_a_node_with_a_password_and_a_CA_but_no_certificate()
+    {
+        const string Password = "p@ss/w+rd=";
+        using var authority = new TestCertificateAuthority("authority");
+        await using var cluster = new TestCluster
+        {
+            Size = 1,
+            Settings = { ["REDIS_PASSWORD"] = Password, ["TLS_CA_CERT_FILE"] = authority.CaCertificateFile },
+        };
+        await CreateAsync("dump.rdb");
+
+        var lines = await GetRefusalAsync(cluster, dataDirectory: "");
+
+        Assert.Contains(lines, line => line.Contains("PASSWORD, percent-encoded", StringComparison.Ordinal));
+        Assert.DoesNotContain(lines, line => line.Contains("p@ss", StringComparison.Ordinal));
+        var node = await cluster.StartNodeAsync("leader");
+        await node.WaitForHealthAsync(HttpStatusCode.OK);
+        using var redis = await node.ConnectRedisAsync();
+        var target = lines[^1].Split(" --to ")[1].Replace("PASSWORD", Uri.EscapeDataString(Password));
+        (await KvStoreCli.RunAsync(["import", Path.Combine(_volume.Path, "dump.rdb"), "--to", target])).AssertSuccess();
+        Assert.Equal(["+OK", "$6 Soroca"], await redis.ExecutePipelineAsync($"AUTH {Password}", "GET city"));
     }
 
     [Theory]

@@ -37,7 +37,9 @@ internal sealed class ImportTarget(RedisEndpoint endpoint) : IWriteTarget
         var reply = client.Execute("PING");
         if (reply.Kind == ReplyKind.Error && reply.ToText().StartsWith("NOAUTH", StringComparison.Ordinal))
         {
-            throw new IOException($"{endpoint} requires a password. Pass it as redis://:PASSWORD@{endpoint}.");
+            throw new IOException(
+                $"{endpoint} requires a password. Pass it as {endpoint.Address.Scheme}://:PASSWORD@{endpoint}, "
+                + "percent-encoded.");
         }
 
         _masters ??= ClusterMaster.FindAll(endpoint);

@@ -136,13 +136,8 @@ internal abstract class ClusterCommand : LeafCommand
         new(client.Nodes, [Context.IsOnShard ? shard.LeaderUrl ?? shard.PeerUrl : shard.Url]);
 
     /// <summary>Warns that a command concerns only one shard, if the cluster has shards.</summary>
-    protected async Task WarnIfShardAsync(ClusterClient client, Uri node, CancellationToken cancellationToken)
-    {
-        if (await new ShardClient(client.Nodes).GetShardsAsync(node, key: null, cancellationToken) is { } shards)
-        {
-            Context.WriteWarnings($"This concerns only {shards.Self}. Repeat it with --node for each other shard.");
-        }
-    }
+    protected Task WarnIfShardAsync(ClusterClient client, Uri node, CancellationToken cancellationToken) =>
+        WarnIfShardAsync(client, node, "Repeat it with --node for each other shard.", cancellationToken);
 
     /// <summary>Says which shard a command about a node concerns, because shards can have the same node IDs.</summary>
     protected async Task NameShardAsync(ClusterClient client, CancellationToken cancellationToken)
@@ -150,14 +145,20 @@ internal abstract class ClusterCommand : LeafCommand
         try
         {
             var node = (await client.PollSeedsAsync(cancellationToken))[0].Address;
-            if (await new ShardClient(client.Nodes).GetShardsAsync(node, key: null, cancellationToken) is { } shards)
-            {
-                Context.WriteWarnings($"This concerns only {shards.Self}. For another shard, name it with --node.");
-            }
+            await WarnIfShardAsync(client, node, "For another shard, name it with --node.", cancellationToken);
         }
         catch (NodeException)
         {
             // The command itself waits for the cluster, or reports the error.
+        }
+    }
+
+    private async Task WarnIfShardAsync(
+        ClusterClient client, Uri node, string advice, CancellationToken cancellationToken)
+    {
+        if (await new ShardClient(client.Nodes).GetShardsAsync(node, key: null, cancellationToken) is { } shards)
+        {
+            Context.WriteWarnings($"This concerns only {shards.Self}. {advice}");
         }
     }
 

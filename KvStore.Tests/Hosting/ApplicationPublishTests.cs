@@ -183,6 +183,18 @@ public sealed class ApplicationPublishTests : IDisposable
         }
     }
 
+    [LinuxFact(LinuxPrograms)]
+    public async Task An_env_file_in_another_encoding_is_refused_and_kept()
+    {
+        var content = Encoding.Latin1.GetBytes("DB_PASSWORD='pässword'\n");
+        File.WriteAllBytes(EnvPath, content);
+
+        var (error, log) = await PublishAsync(builder => builder.AddKvStore("db"));
+
+        Assert.Contains("is not UTF-8", $"{error} {log}");
+        Assert.Equal(content, File.ReadAllBytes(EnvPath));
+    }
+
     [Fact]
     public async Task Everything_that_cannot_be_expressed_is_reported_and_nothing_is_written()
     {

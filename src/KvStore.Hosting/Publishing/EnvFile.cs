@@ -10,7 +10,7 @@ namespace KvStore.Hosting;
 /// </summary>
 internal sealed partial class EnvFile(string path)
 {
-    private readonly List<string> _lines = File.Exists(path) ? [.. File.ReadAllLines(path)] : [];
+    private readonly List<string> _lines = ReadLines(path);
 
     /// <summary>The variables that the operator has to add before Compose starts anything.</summary>
     public SortedSet<string> Missing { get; } = new(StringComparer.Ordinal);
@@ -65,6 +65,15 @@ internal sealed partial class EnvFile(string path)
         using var file = new DurableFile(path, $"{path}.partial"); // Git ignores this name too.
         file.Stream.Write(Encoding.UTF8.GetBytes(string.Join('\n', _lines) + '\n'));
         file.Publish(overwrite: true);
+    }
+
+    // Saving would replace the characters that could not be decoded, and so change a password.
+    private static List<string> ReadLines(string path)
+    {
+        List<string> lines = File.Exists(path) ? [.. File.ReadAllLines(path)] : [];
+        return lines.FindIndex(line => line.AsSpan().ContainsAny('\uFFFD', '\0')) is >= 0 and var index
+            ? throw new DistributedApplicationException($"Line {index + 1} of '{path}' is not UTF-8. Save it as UTF-8.")
+            : lines;
     }
 
     // Compose cannot encode a value, so a URI uses a second variable. Returns the name of that one.

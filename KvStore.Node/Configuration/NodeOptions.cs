@@ -135,7 +135,7 @@ internal sealed record NodeOptions : ReplicaOptions
             Addresses = nodes,
             JoinUrls = joinUrls,
             JoinsAsReadReplica = settings.GetSwitch("READ_REPLICA") ?? false,
-            Zone = settings.GetZone(),
+            Zone = settings.GetString("ZONE"),
             Url = configuredUrl?.GetLeftPart(UriPartial.Authority),
             PeerUrl = configuredUrl ?? publicUrl ?? DerivePeerUrl(settings, joinUrls),
             PublicUrl = publicUrl,
@@ -176,7 +176,6 @@ internal sealed record NodeOptions : ReplicaOptions
             },
         };
         options.ValidateCombinations(settings);
-        settings.ValidateUrls();
         settings.ThrowIfInvalid();
         return options with { AdminCredentials = settings.GetAdminCredentials() };
 
@@ -187,10 +186,6 @@ internal sealed record NodeOptions : ReplicaOptions
     /// <summary>Returns the default of <c>CACHE_SIZE_MB</c>: a quarter of the memory limit, if there is one.</summary>
     public static int GetDefaultCacheMb(long? memoryLimitBytes) =>
         (int)Math.Clamp((memoryLimitBytes / 4 ?? NodeStore.DefaultCacheBytes) / BytesPerMb, MinCacheMb, MaxCacheMb);
-
-    /// <summary>Returns the variable that gives a parameter its default, such as <c>MAXMEMORY_DB1</c>.</summary>
-    public static string GetVariableName(EvictionParameter parameter) =>
-        parameter.Name.ToUpperInvariant().Replace('-', '_');
 
     /// <summary>Checks that a simulated lag satisfies 0 &lt;= min &lt;= max &lt; the write timeout.</summary>
     /// <returns>Null if it does; otherwise an error message.</returns>
@@ -310,7 +305,7 @@ internal sealed record NodeOptions : ReplicaOptions
         var values = new List<(EvictionParameter, string)>();
         foreach (var parameter in EvictionParameter.All)
         {
-            var name = GetVariableName(parameter);
+            var name = parameter.VariableName;
             var text = settings.GetString(name) ?? EvictionParameter.DefaultValue;
             if (parameter.IsValid(text))
             {

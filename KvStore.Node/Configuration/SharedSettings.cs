@@ -26,7 +26,7 @@ internal static class SharedSettings
         foreach (var parameter in EvictionParameter.All)
         {
             var hasValue = parameter.Database is null || options.Eviction.IsSet(parameter);
-            settings[NodeOptions.GetVariableName(parameter)] = hasValue ? options.Eviction.Format(parameter) : "unset";
+            settings[parameter.VariableName] = hasValue ? options.Eviction.Format(parameter) : "unset";
         }
 
         return settings;

@@ -36,14 +36,9 @@ internal sealed record TelemetrySettings(bool HasOtlpEndpoint, double? TracesPer
                 $"OTEL_TRACES_SAMPLER_ARG is '{text}', but must be a number from 0.001 to 1000000: traces per second.");
         }
 
-        var tracesKeys = Get("TRACE_KEYS") ?? "true";
-        if (tracesKeys is not ("true" or "false"))
-        {
-            errors.Add($"TRACE_KEYS is '{tracesKeys}', but must be true or false: whether spans contain keys.");
-        }
-
+        var tracesKeys = Get("TRACE_KEYS") is null or "true"; // The program has checked and normalized its settings.
         return errors.Count == 0
-            ? new TelemetrySettings(endpoint is not null, isRateLimited ? rate : null, tracesKeys == "true")
+            ? new TelemetrySettings(endpoint is not null, isRateLimited ? rate : null, tracesKeys)
             : throw new OptionsValidationException(Options.DefaultName, typeof(TelemetrySettings), errors);
 
         string? Get(string name) => configuration[name]?.Trim() is { Length: > 0 } value ? value : null;

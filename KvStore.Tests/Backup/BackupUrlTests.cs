@@ -45,7 +45,6 @@ public sealed class BackupUrlTests
     [InlineData("AWS_ENDPOINT_URL_S3", "http://id:secret@minio", "AWS_ENDPOINT_URL_S3")]
     [InlineData("AWS_REGION", "eu west", "AWS_REGION")]
     [InlineData("AWS_ACCESS_KEY_ID", "id", "AWS_SECRET_ACCESS_KEY")]
-    [InlineData("BACKUP_S3_PATH_STYLE", "yes", "BACKUP_S3_PATH_STYLE")]
     public void An_invalid_variable_is_named(string name, string value, string expectedName)
     {
         var error = Assert.Throws<BackupSettingException>(

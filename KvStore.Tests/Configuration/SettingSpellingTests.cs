@@ -48,6 +48,17 @@ public sealed class SettingSpellingTests : IDisposable
     }
 
     [Theory]
+    [InlineData("iso-8859-1")]
+    [InlineData("utf-16")] // Without a byte order mark.
+    public void A_secret_in_another_encoding_is_refused(string encoding)
+    {
+        var path = WriteFile("");
+        File.WriteAllBytes(path, Encoding.GetEncoding(encoding).GetBytes("pässword"));
+
+        Assert.Contains("must be text in UTF-8", ReadError("", $"--REDIS_PASSWORD_FILE={path}"));
+    }
+
+    [Theory]
     [InlineData(null, "Could not find")]
     [InlineData("\n", "It is empty")]
     [InlineData("one\ntwo\n", "several lines")]
@@ -72,6 +83,10 @@ public sealed class SettingSpellingTests : IDisposable
     [InlineData("Argument 3 is not one setting", "", "--appendonly", "yes", $"-requirepass={Password}")]
     [InlineData("has further arguments", "", $"--appendonly=yes --requirepass={Password}")]
     [InlineData("has further arguments", "", $"--appendonly=yes\n--requirepass={Password}")]
+    [InlineData("has further arguments", "", $"--appendonly=yes\nrequirepass {Password}")]
+    [InlineData("has further arguments", "", "--appendonly", $"yes REDIS_PASSWORD={Password}")]
+    [InlineData("has further arguments", "", "--save", $"REDIS_PASSWORD={Password}")]
+    [InlineData("there would be no password", $"KvStore:RedisPassword={Password}")]
     [InlineData("has further arguments", "", "--dir", $"/data --requirepass {Password}")]
     [InlineData("reads no /etc/redis/redis.conf", "", "redis-server", "/etc/redis/redis.conf")]
     [InlineData("reads no /redis.conf", "", "redis-server", "/redis.conf", "--port", "0")]
@@ -102,6 +117,8 @@ public sealed class SettingSpellingTests : IDisposable
     [InlineData("Did you mean --WRITE_TIMEOUT_MS?", "", "--WRITE_TIMEOUT=5")]
     [InlineData("not a setting of the node", "", "--READER_PORT=6391")]
     [InlineData("elect their leader", "", "--replicaof", "primary", "6379")]
+    [InlineData("BACKUP_S3_PATH_STYLE is 'path', but must be true or false", "BACKUP_S3_PATH_STYLE=path")]
+    [InlineData("TRACE_KEYS is 'some', but must be true or false", "TRACE_KEYS=some")]
     [InlineData("must be one string", "NODES:0=a=http://a")]
     [InlineData("ASPNETCORE_URLS", "", "--bind", "127.0.0.1")]
     [InlineData("SHARDS", "", "--cluster-enabled", "yes")]

@@ -22,7 +22,6 @@ internal sealed record WebOptions(
     Uri? AspireDashboard,
     AllowedHosts AllowedHosts)
 {
-    private const int MinTokenLength = 16;
     private const int GeneratedTokenLength = 32;
 
     /// <summary><c>PUBLIC_URL</c>: where a browser reaches the page; null for its listening address.</summary>
@@ -56,13 +55,6 @@ internal sealed record WebOptions(
         var settings = ServerSettings.Open(configuration, Servers.Page);
         var seeds = ClusterSeeds.Read(settings);
         var token = settings.GetString("WEB_TOKEN");
-        if (token is { Length: < MinTokenLength })
-        {
-            settings.AddError(
-                "WEB_TOKEN",
-                $"at least {MinTokenLength} characters long. Use `openssl rand -hex 32`, or leave it unset");
-        }
-
         var options = new WebOptions(
             seeds,
             settings.GetAdminCredentials(),

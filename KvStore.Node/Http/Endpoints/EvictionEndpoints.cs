@@ -89,6 +89,7 @@ internal static class EvictionEndpoints
                 return;
             }
 
+            text = Settings.Find(isPolicy ? "MAXMEMORY_POLICY" : "MAXMEMORY")!.Normalize(text)!;
             if (!parameter.IsValid(text))
             {
                 errors.Add(field, $"must be {parameter.Expected}.");

@@ -1,3 +1,4 @@
+using KvStore.Client;
 using KvStore.Transport;
 
 namespace KvStore.Node.Http;
@@ -29,10 +30,9 @@ internal static class RequestParameter
     public static int ParseLimit(string? text, int max) =>
         text is null ? max : (int)ParseInteger("limit", text, min: 1, max);
 
-    /// <summary>Parses <c>true</c> or <c>false</c> in any case. The default is false.</summary>
+    /// <summary>Parses a switch, such as <c>true</c> or <c>0</c>. The default is false.</summary>
     /// <exception cref="ApiException">422: the text is anything else.</exception>
-    public static bool ParseBoolean(string name, string? text) => bool.TryParse(text ?? "false", out var value)
-        ? value
-        : throw new ApiException(ApiProblem.Unprocessable(
+    public static bool ParseBoolean(string name, string? text) => ValueParser.ParseSwitch(text ?? "false")
+        ?? throw new ApiException(ApiProblem.Unprocessable(
             $"The parameter '{name}' must be true or false, but is '{ApiProblem.Truncate(text!)}'."));
 }

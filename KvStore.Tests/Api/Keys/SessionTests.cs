@@ -113,7 +113,7 @@ public sealed class SessionTests(SessionTests.LaggingCluster fixture) : IClassFi
     [InlineData("/keys/k?after=17")]
     [InlineData("/keys/k?after=")]
     [InlineData("/keys/k?after=1--17")]
-    [InlineData("/keys/k?latest=yes")]
+    [InlineData("/keys/k?latest=maybe")]
     [InlineData("/state?after=x-y")]
     [InlineData("/state?latest=true")]
     [InlineData("/keys?limit=1&latest=true")]

@@ -144,6 +144,18 @@ public sealed class RequestInputTests(ProxiedCluster cluster) : IClassFixture<Pr
     }
 
     [Fact]
+    public async Task Sizes_policies_and_switches_are_spelled_as_in_settings()
+    {
+        var eviction = await Client.PostRawAsync(
+            "/config/eviction", """{"database":4,"maxmemory":"1.5Gi","maxmemory_policy":"VOLATILE_TTL"}""");
+        (await Client.PutKeyAsync(_key, "v")).AssertOk();
+
+        var database = eviction.AssertOk().GetArray("databases")[4];
+        Assert.Equal((3L << 29, "volatile-ttl"), (database.GetInt64("max_bytes"), database.GetString("policy")));
+        Assert.Equal("v", (await Client.FetchAsync($"/keys/{_key}?latest=1")).AssertOk().GetString("value"));
+    }
+
+    [Fact]
     public async Task A_conditional_header_does_not_replace_a_condition_in_the_body()
     {
         (await Client.PutKeyAsync(_key, "old")).AssertOk();

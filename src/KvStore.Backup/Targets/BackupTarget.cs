@@ -8,7 +8,7 @@ public static class BackupTarget
 
     /// <summary>Validates the URL and the settings, and creates the target. Does no I/O.</summary>
     /// <param name="url">A path, <c>file:///path</c> or <c>s3://bucket/prefix</c>.</param>
-    /// <param name="getSetting">Returns a setting such as <c>AWS_REGION</c>, or null if it is unset or empty.</param>
+    /// <param name="getSetting">Returns a setting such as <c>AWS_REGION</c> in its normal spelling, or null.</param>
     /// <exception cref="BackupSettingException">The URL or a setting is invalid.</exception>
     public static IBackupTarget Create(string url, Func<string, string?> getSetting)
     {

@@ -44,7 +44,7 @@ internal sealed partial record S3Settings(string Bucket, string Prefix)
             Endpoint = ReadEndpoint("AWS_ENDPOINT_URL_S3", getSetting) ?? ReadEndpoint("AWS_ENDPOINT_URL", getSetting),
             Region = ReadRegion("AWS_REGION", getSetting) ?? ReadRegion("AWS_DEFAULT_REGION", getSetting),
             Credentials = ReadCredentials(getSetting),
-            UsesPathStyle = ReadBoolean("BACKUP_S3_PATH_STYLE", getSetting),
+            UsesPathStyle = getSetting("BACKUP_S3_PATH_STYLE") is { } isOn ? isOn == "true" : null,
         };
     }
 
@@ -61,13 +61,6 @@ internal sealed partial record S3Settings(string Bucket, string Prefix)
         null => null,
         var region when region.All(character => char.IsAsciiLetterOrDigit(character) || character == '-') => region,
         _ => throw new BackupSettingException(name, "a region such as eu-central-1"),
-    };
-
-    private static bool? ReadBoolean(string name, Func<string, string?> getSetting) => getSetting(name) switch
-    {
-        null => null,
-        var text when bool.TryParse(text, out var value) => value,
-        _ => throw new BackupSettingException(name, "true or false"),
     };
 
     private static AWSCredentials? ReadCredentials(Func<string, string?> getSetting) =>

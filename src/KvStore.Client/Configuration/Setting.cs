@@ -25,10 +25,16 @@ public sealed record Setting(string Name, Servers ReadBy)
     internal string Expected { get; init; } = "";
 
     /// <summary>Returns the one spelling of a value that the programs see, or null if the value is invalid.</summary>
-    internal Func<string, string?> Normalize { get; init; } = text => text;
+    public Func<string, string?> Normalize { get; init; } = text => text;
 
     // CLUSTER_SECRET_FILE is a setting of its own, because that file is created if it is missing.
     private bool HasFileForm => IsSecret && Name != "CLUSTER_SECRET";
+
+    internal Setting AsText(Predicate<string> isValid, string expected) =>
+        this with { Expected = expected, Normalize = text => isValid(text) ? text : null };
+
+    internal Setting AsUrl() =>
+        AsText(text => NodeAddress.ParseUrl(text) is not null, "an absolute URL such as http://localhost:4317");
 
     internal Setting AsPath() => this with
     {

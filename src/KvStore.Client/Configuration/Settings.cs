@@ -1,3 +1,5 @@
+using System.Net;
+
 namespace KvStore.Client;
 
 /// <summary>Declares every setting of the node, the proxy and the cluster page. The tool reads the same ones.</summary>
@@ -18,8 +20,8 @@ public static class Settings
         new("NODES", Servers.All),
         new("JOIN", Servers.All),
         Node("READ_REPLICA").AsSwitch("whether the node joins as a member that never votes"),
-        new("ZONE", Endpoints),
-        Node("PEER_URL"),
+        Shared("ZONE").AsText(NodeAddress.IsValidId, $"a name of {NodeAddress.IdSyntax}, such as eu-west-1a"),
+        Node("PEER_URL").AsUrl(),
         Node("PREFERRED_LEADER"),
         Node("WRITE_QUORUM").AsNumber(0, NodeAddress.MaxCount - 1, "how many followers must acknowledge a write"),
         Node("MIN_DELAY_MS").AsNumber(0, MaxMs, "the shortest simulated lag"),
@@ -30,7 +32,7 @@ public static class Settings
         Node("READER_ADDRESS"),
         Node("WRITE_TIMEOUT_MS").AsNumber(1, MaxMs, "how long a write waits for its quorum"),
 
-        new("PUBLIC_URL", Servers.Node | Servers.Page),
+        new Setting("PUBLIC_URL", Servers.Node | Servers.Page).AsUrl(),
         Shared("REDIS_PORT").AsNumber(0, ushort.MaxValue, "the port for Redis clients, or 0 for any free port")
             with { RedisArgument = "port", RedisVariables = ["REDIS_PORT_NUMBER", "VALKEY_PORT_NUMBER"] },
         Node("REDIS_PUBLIC_PORT").AsNumber(1, ushort.MaxValue, "the port at which Redis clients reach this node")
@@ -66,7 +68,8 @@ public static class Settings
         new("CLUSTER_SECRET", Servers.All) { IsSecret = true },
         new Setting("CLUSTER_SECRET_FILE", Servers.All).AsPath(),
         Node("PROTECTED_MODE").AsSwitch("whether a node without a password refuses other machines"),
-        Node("PUBLISHED_ADDRESS"),
+        Node("PUBLISHED_ADDRESS")
+            .AsText(text => IPAddress.IsValid(text), "the IP address on which the container's ports are published"),
         new Setting("TLS_CERT_FILE", Servers.All).AsPath(),
         new Setting("TLS_KEY_FILE", Servers.All).AsPath(),
         new Setting("TLS_CA_CERT_FILE", Servers.All).AsPath(),
@@ -89,8 +92,9 @@ public static class Settings
         Proxy("READER_PORT").AsNumber(0, ushort.MaxValue, "the port of the reader endpoint, or 0 for any free port"),
         Proxy("LEADER_TIMEOUT_MS").AsNumber(1, MaxMs, "how long a request waits for a leader"),
 
-        Page("WEB_TOKEN") with { IsSecret = true },
-        Page("ASPIRE_DASHBOARD_URL"),
+        new Setting("WEB_TOKEN", Servers.Page) { IsSecret = true }.AsText(
+            text => text.Length >= 16, "at least 16 characters long. Use `openssl rand -hex 32`, or leave it unset"),
+        Page("ASPIRE_DASHBOARD_URL").AsUrl(),
         Page("PRIMARY_URL"),
         Page("PRIMARY_REDIS_URL"),
         Page("READER_URL"),

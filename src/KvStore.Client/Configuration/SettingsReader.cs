@@ -10,6 +10,9 @@ public sealed class SettingsReader(Func<string, string?> getValue)
     private readonly List<string> _errors = [];
     private readonly Dictionary<string, (string Variable, string? Text, string? Value)> _read = [];
 
+    /// <summary>The validation errors of the settings that have been read so far.</summary>
+    public IReadOnlyList<string> Errors => _errors;
+
     /// <summary>
     /// Returns a setting, under whichever of its names it is given, in its normal spelling: a switch as <c>true</c> or
     /// <c>false</c>, and a size or a duration as a number in the unit of its name.
@@ -30,6 +33,9 @@ public sealed class SettingsReader(Func<string, string?> getValue)
     /// <summary>Returns a switch, or null like <see cref="GetString"/>.</summary>
     public bool? GetSwitch(string name) => GetString(name) is { } text ? text == "true" : null;
 
+    /// <summary>Returns an absolute http or https URL, or null like <see cref="GetString"/>.</summary>
+    public Uri? GetHttpUrl(string name) => GetString(name) is { } text ? NodeAddress.ParseUrl(text) : null;
+
     /// <summary>Gives a setting a value, unless it has one.</summary>
     public void SetDefault(string name, string value)
     {
@@ -37,23 +43,6 @@ public sealed class SettingsReader(Func<string, string?> getValue)
         {
             _read[name] = (name, value, value);
         }
-    }
-
-    /// <summary>Returns an absolute http or https URL, or null if the setting is unset or invalid.</summary>
-    public Uri? GetHttpUrl(string name)
-    {
-        if (GetString(name) is not { } text)
-        {
-            return null;
-        }
-
-        if (NodeAddress.ParseUrl(text) is { } url)
-        {
-            return url;
-        }
-
-        AddError(name, "an absolute URL such as http://localhost:4317");
-        return null;
     }
 
     /// <summary>Records a validation error of the form "NAME is 'value', but must be EXPECTED."</summary>
@@ -110,6 +99,10 @@ public sealed class SettingsReader(Func<string, string?> getValue)
             const string ServiceLink = "a port number. Kubernetes sets this variable for a Service of that name: set "
                 + "enableServiceLinks: false in the pod's spec, or give the variable a value there";
             AddError(name, text.StartsWith("tcp://", StringComparison.Ordinal) ? ServiceLink : setting!.Expected);
+        }
+        else if (text.AsSpan().ContainsAny('\uFFFD', '\0')) // What decoding has left of another encoding.
+        {
+            AddError(name, "text in UTF-8. Save the file that has it in that encoding");
         }
 
         return _read[name];

@@ -66,7 +66,7 @@ internal sealed record ProxyOptions
                 AllowedHosts.Read(settings, [.. seeds.Nodes.Select(node => node.Address), .. seeds.JoinUrls]),
             RedisPort = redisPort ?? DefaultRedisPort,
             ReaderPort = settings.GetInteger("READER_PORT") ?? defaultReaderPort,
-            Zone = settings.GetZone(),
+            Zone = settings.GetString("ZONE"),
             LeaderTimeout =
                 TimeSpan.FromMilliseconds(settings.GetInteger("LEADER_TIMEOUT_MS") ?? DefaultLeaderTimeoutMs),
             Connections = ConnectionOptions.Read(settings, HeapShare),
@@ -79,7 +79,6 @@ internal sealed record ProxyOptions
             settings.AddError("READER_PORT", "another port than REDIS_PORT");
         }
 
-        settings.ValidateUrls();
         settings.ThrowIfInvalid();
         return options;
     }

@@ -22,21 +22,13 @@ public static class ProtectedMode
         "KvStore has no password, so in protected mode it serves only clients on its own machine (or in its own "
         + $"container): set REDIS_PASSWORD on the nodes, or {Setting}=false if everyone who can reach them is trusted.";
 
-    private const string PublishedAddressSetting = "PUBLISHED_ADDRESS";
-
     /// <summary>Returns whether protected mode is on. An invalid value records an error.</summary>
     public static bool Read(SettingsReader settings)
     {
         // A container cannot tell its host from a machine beyond it, but only the host reaches a port that is published
         // on a loopback address.
-        var published = settings.GetString(PublishedAddressSetting);
-        IPAddress? address = null;
-        if (published is not null && !IPAddress.TryParse(published, out address))
-        {
-            settings.AddError(PublishedAddressSetting, "the IP address on which the container's ports are published");
-        }
-
-        return settings.GetSwitch(Setting) ?? (address is null || !IsLoopback(address));
+        var published = settings.GetString("PUBLISHED_ADDRESS");
+        return settings.GetSwitch(Setting) ?? (published is null || !IsLoopback(IPAddress.Parse(published)));
     }
 
     /// <summary>Returns whether a connection comes from this machine.</summary>

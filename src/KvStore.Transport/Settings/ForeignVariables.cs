@@ -132,7 +132,7 @@ public static partial class ForeignVariables
     private static partial Regex ImageVariable();
 
     [GeneratedRegex(
-        @"^(REDIS|VALKEY|KVSTORE)[_:.-](\w+[_:])?((REQUIRE_?)?PASS(WORD|WD)?|PWD|PW|AUTH)(_FILE)?$",
+        @"^(REDIS|VALKEY|KVSTORE)[_:.-](\w+[_:]|REDIS)?((REQUIRE_?)?PASS(WORD|WD)?|PWD|PW|AUTH)(_FILE)?$",
         RegexOptions.IgnoreCase)]
     private static partial Regex PasswordVariable();
 

@@ -20,6 +20,12 @@ public static class ServerSettings
             }
         }
 
+        if (settings.GetString(WebHostDefaults.ServerUrlsKey) is { } urls && !urls.Split(';').All(IsBindingAddress))
+        {
+            settings.AddError(
+                WebHostDefaults.ServerUrlsKey, "addresses without quotes, as in ASPNETCORE_URLS=http://localhost:8000");
+        }
+
         ForeignVariables.Validate(configuration, settings, server);
         return settings;
     }
@@ -29,30 +35,6 @@ public static class ServerSettings
     /// </summary>
     public static string? CreatePeerToken(string? clusterSecret, string? password) =>
         clusterSecret ?? (password is null ? null : Convert.ToBase64String(Encoding.UTF8.GetBytes(password)));
-
-    /// <summary>Reads <c>ZONE</c>, the name of the place that a node or a proxy can fail with.</summary>
-    /// <returns>Null if the setting is unset or invalid.</returns>
-    public static string? GetZone(this SettingsReader settings)
-    {
-        var zone = settings.GetString("ZONE");
-        if (zone is null || NodeAddress.IsValidId(zone))
-        {
-            return zone;
-        }
-
-        settings.AddError("ZONE", $"a name of {NodeAddress.IdSyntax}, such as eu-west-1a");
-        return null;
-    }
-
-    /// <summary>Records an error if <c>ASPNETCORE_URLS</c> is not a list of HTTP addresses.</summary>
-    public static void ValidateUrls(this SettingsReader settings)
-    {
-        if (settings.GetString(WebHostDefaults.ServerUrlsKey) is { } urls && !urls.Split(';').All(IsBindingAddress))
-        {
-            settings.AddError(
-                WebHostDefaults.ServerUrlsKey, "addresses without quotes, as in ASPNETCORE_URLS=http://localhost:8000");
-        }
-    }
 
     private static bool IsBindingAddress(string text)
     {

@@ -121,7 +121,7 @@ public static partial class SettingArguments
     [GeneratedRegex(@"^(\d+[kmg]?b?|[-:*]+)$")]
     private static partial Regex FurtherValue();
 
-    [GeneratedRegex(@"\s--")]
+    [GeneratedRegex(@"\s--|(^|\s)[/-]?(requirepass|REDIS_PASSWORD(_FILE)?)[=\s]", RegexOptions.IgnoreCase)]
     private static partial Regex FurtherArgument();
 
     [GeneratedRegex("^(ASPNETCORE|DOTNET)_", RegexOptions.IgnoreCase)]

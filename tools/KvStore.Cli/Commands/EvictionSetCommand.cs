@@ -61,15 +61,13 @@ internal sealed class EvictionSetCommand : ClusterCommand
     {
         var parameter = new EvictionParameter(Database: null, isPolicy);
         return isPolicy
-            ? ValueOption.Create(name, description, "name", parameter.Expected, ParsePolicy, "--maxmemory-policy")
-            : ValueOption.Create(name, description, "size", parameter.Expected, ParseSize);
+            ? ValueOption.Create(name, description, "name", parameter.Expected, Parse, "--maxmemory-policy")
+            : ValueOption.Create(name, description, "size", parameter.Expected, Parse);
 
-        static string? ParsePolicy(string text) => ValueParser.ParseName(
-            text, EvictionPolicyExtensions.Names.Select(item => item.Name).Append(EvictionParameter.DefaultValue));
-
-        static string? ParseSize(string text) => ValueParser.ParseSize(text) is { } bytes
-            ? $"{bytes}"
-            : ValueParser.ParseName(text, EvictionParameter.DefaultValue);
+        string? Parse(string text) =>
+            Settings.Find(parameter.VariableName)!.Normalize(text) is { } value && parameter.IsValid(value)
+                ? value
+                : null;
     }
 
     private void RequireEither(Option first, Option second) => Validators.Add(result =>

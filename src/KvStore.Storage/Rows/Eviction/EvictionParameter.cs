@@ -28,6 +28,9 @@ public readonly record struct EvictionParameter(int? Database, bool IsPolicy)
     /// <summary>The name for <c>CONFIG</c>.</summary>
     public string Name => $"maxmemory{(IsPolicy ? "-policy" : "")}{(Database is null ? "" : $"-db{Database}")}";
 
+    /// <summary>The variable that gives it its default, such as <c>MAXMEMORY_DB1</c>.</summary>
+    public string VariableName => Name.ToUpperInvariant().Replace('-', '_');
+
     /// <summary>A phrase that describes the valid values, to follow "must be".</summary>
     public string Expected => IsPolicy
         ? $"one of the following: {string.Join(", ", EvictionPolicyExtensions.Names.Select(item => item.Name))}"

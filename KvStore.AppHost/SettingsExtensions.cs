@@ -17,7 +17,7 @@ internal static partial class SettingsExtensions
         var variable = name.Replace('-', '_');
         var value = builder.Configuration[$"Parameters:{name}"]
             ?? builder.Configuration[$"Parameters:{variable}"]
-            ?? (usesVariable ? ReadVariable(builder.Configuration, variable, isSecret) : null)
+            ?? (usesVariable ? builder.Configuration.GetKvStoreSetting(variable) : null)
             ?? $"{defaultValue}";
         var parameter = builder.AddParameter(name, value, publishValueAsDefault: !isSecret, isSecret);
 
@@ -86,18 +86,6 @@ internal static partial class SettingsExtensions
         ":|^(ASPIRE|ASPNETCORE|DOTNET|OTEL)_|^(environment|applicationName|contentRoot|operation|log-level|dcp-.+)$",
         RegexOptions.IgnoreCase)]
     private static partial Regex HostOption();
-
-    private static string? ReadVariable(ConfigurationManager configuration, string name, bool isSecret)
-    {
-        if (!isSecret || configuration[name] is [_, ..] || configuration[$"{name}_FILE"] is not [_, ..] path)
-        {
-            return configuration[name];
-        }
-
-        return File.ReadAllText(path).Trim() is [_, ..] secret
-            ? secret
-            : throw new DistributedApplicationException($"The file {path} must have the secret, but is empty.");
-    }
 
     private static void Expose(EndpointReference endpoint, int port)
     {

@@ -17,6 +17,7 @@ public sealed class AppHostArgumentTests
 
     [Theory]
     [InlineData("REDIS_PASSWORD=s3cret", "redis-password", "s3cret")]
+    [InlineData("VALKEY_PASSWORD=other", "redis-password", "")]
     [InlineData("BACKUP_URL=s3://production", "backup-url", "")]
     public async Task A_variable_sets_the_parameter_that_would_replace_it_except_for_backups(
         string variable, string name, string expected)
@@ -27,17 +28,34 @@ public sealed class AppHostArgumentTests
         Assert.Equal(expected, await parameter.GetValueAsync(TestRun.Token) ?? "");
     }
 
-    [Fact]
-    public async Task The_password_can_be_in_a_file()
+    [Theory]
+    [InlineData("")]
+    [InlineData("\"")] // Docker's --env-file keeps the quotes.
+    public async Task The_password_can_be_in_a_file(string quote)
     {
         using var folder = new TemporaryFolder();
         var path = Path.Combine(folder.Path, "password");
         await File.WriteAllTextAsync(path, "s3cret\n", TestRun.Token);
 
-        await using var builder = await CreateAsync($"REDIS_PASSWORD_FILE={path}");
+        await using var builder = await CreateAsync($"REDIS_PASSWORD_FILE={quote}{path}{quote}");
 
         var parameter = builder.Resources.OfType<ParameterResource>().Single(other => other.Name == "redis-password");
         Assert.Equal("s3cret", await parameter.GetValueAsync(TestRun.Token));
+    }
+
+    [Theory]
+    [InlineData("# The password\ns3cret\n", "", "has several lines")]
+    [InlineData("s3cret", "other", "have different values")]
+    public async Task A_password_file_is_refused_as_a_node_refuses_it(string content, string variable, string cause)
+    {
+        using var folder = new TemporaryFolder();
+        var path = Path.Combine(folder.Path, "password");
+        await File.WriteAllTextAsync(path, content, TestRun.Token);
+
+        var error = await Assert.ThrowsAnyAsync<Exception>(
+            () => CreateAsync($"REDIS_PASSWORD_FILE={path}", $"REDIS_PASSWORD={variable}"));
+
+        Assert.Contains(cause, error.GetBaseException().Message);
     }
 
     [Theory]
@@ -56,6 +74,6 @@ public sealed class AppHostArgumentTests
         }
     }
 
-    private static Task<IDistributedApplicationTestingBuilder> CreateAsync(string argument) =>
-        DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>([argument], TestRun.Token);
+    private static Task<IDistributedApplicationTestingBuilder> CreateAsync(params string[] arguments) =>
+        DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(arguments, TestRun.Token);
 }

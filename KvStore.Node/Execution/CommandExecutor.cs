@@ -64,7 +64,7 @@ internal sealed class CommandExecutor(
         command.OnSubmitted(isContended: queue.ContendedKeys.Add(command) || !logTail.IsIndexing);
         if (command.Mode == ExecutionMode.Inline)
         {
-            Execute(command);
+            Record(command, Run(command, command.Mode, clock.NowUs)); // The client's connection times this.
         }
 
         return ContinueAsync(command);
@@ -72,7 +72,12 @@ internal sealed class CommandExecutor(
 
     /// <summary>Runs a command's handler on this thread, in the command's <see cref="PendingCommand.Mode"/>.</summary>
     /// <exception cref="StorageException">A disk read failed on the loop; the process must exit.</exception>
-    public void Execute(PendingCommand command) => Record(command, Run(command, command.Mode, clock.NowUs));
+    public void Execute(PendingCommand command)
+    {
+        var startedAt = clock.Elapsed;
+        var result = Run(command, command.Mode, clock.NowUs);
+        Record(command, result with { Duration = clock.Elapsed - startedAt });
+    }
 
     /// <summary>Reserves a worker thread for a command. <see cref="StartAsync"/> must follow.</summary>
     /// <inheritdoc cref="CommandRunner.Reserve"/>

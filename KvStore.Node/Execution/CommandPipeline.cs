@@ -11,6 +11,9 @@ internal sealed class CommandPipeline
     /// <summary>The command that has left the queue but is not sequenced yet; null if there is none.</summary>
     public PendingCommand? Current { get; set; }
 
+    /// <summary>For <see cref="PipelineTurns"/>: the iteration of the latest turn, and the work in it so far.</summary>
+    public (long Iteration, TimeSpan Work) Turn { get; set; }
+
     /// <summary>The monotonic time until which the connection counts as a part of a bulk load.</summary>
     public TimeSpan LoadsUntil { get; set; }
 

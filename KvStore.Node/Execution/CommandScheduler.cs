@@ -5,7 +5,8 @@ namespace KvStore.Node.Execution;
 
 /// <summary>
 /// Chooses the command that <see cref="Proposer"/> handles next. That is a change of the settings, or else the oldest
-/// command, except while one that is too expensive for the loop is away on a worker thread. Used only on the loop.
+/// command whose connection has its turn (<see cref="PipelineTurns"/>) and no command away on a worker thread. Used
+/// only on the loop.
 /// </summary>
 /// <remarks>
 /// <para>
@@ -30,6 +31,7 @@ internal sealed class CommandScheduler(
     CommandQueue commands,
     CommandExecutor executor,
     CommandRunner runner,
+    PipelineTurns turns,
     WriteWaits waits,
     ClusterTime clock,
     INodeThreads threads,
@@ -118,6 +120,7 @@ internal sealed class CommandScheduler(
     {
         var hasWaiting = commands.QueuedCount > 0
             || _resumed.Count > 0
+            || turns.CanContinue
             || _nextExclusive.Count > 0
             || (allowBlocked && commands.Blocked.HasReadyKeys);
         return (hasWaiting && allowWaiting && QueueWait == WaitReason.None)
@@ -182,20 +185,23 @@ internal sealed class CommandScheduler(
             return null;
         }
 
-        if (_resumed.TryDequeue(out var resumed))
+        while (!turns.IsOverdue && DequeueOldest() is { } command)
         {
-            return resumed;
-        }
-
-        while (commands.Dequeue() is { } command)
-        {
-            if (!TryPark(command))
+            if (!turns.TryYield(command))
             {
                 return command;
             }
+
+            Suspend(command, WaitReason.BulkLoad);
         }
 
-        return null;
+        var yielded = turns.Dequeue();
+        if (yielded is not null)
+        {
+            waits.OnReleased(yielded);
+        }
+
+        return yielded;
     }
 
     /// <summary>Executes a command on a worker thread, after which <see cref="Dequeue"/> returns it again.</summary>
@@ -322,6 +328,24 @@ internal sealed class CommandScheduler(
     {
         Exclusive!.EndExclusive(isTimedOut: true);
         EndExclusive();
+    }
+
+    private PendingCommand? DequeueOldest()
+    {
+        if (_resumed.TryDequeue(out var resumed))
+        {
+            return resumed;
+        }
+
+        while (commands.Dequeue() is { } command)
+        {
+            if (!TryPark(command))
+            {
+                return command;
+            }
+        }
+
+        return null;
     }
 
     // Sets a command aside if an earlier command of its pipeline is not sequenced yet.

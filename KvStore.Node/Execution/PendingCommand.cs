@@ -63,6 +63,9 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// <summary>Whether the request is so large that it starts on a dedicated thread.</summary>
     public bool IsExpensive { get; init; }
 
+    /// <summary>Whether the handler must not run before the earlier commands of its pipeline are sequenced.</summary>
+    public bool RunsInOrder { get; init; }
+
     /// <summary>The memory that the command occupies while it is queued without having been executed.</summary>
     public long RequestBytes { get; init; }
 
@@ -89,6 +92,9 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
 
     /// <summary>The <see cref="RunResult.Duration"/> of that run.</summary>
     public TimeSpan RunTime { get; private set; }
+
+    /// <summary>The <see cref="ExecutionBudget.Steps"/> of that run.</summary>
+    public long Steps { get; private set; }
 
     /// <summary>Why the command has to be rejected instead of running again; null if it does not.</summary>
     public string? Failure { get; private set; }
@@ -151,7 +157,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
         {
             Interrupt(Interruption.OverBudget);
         }
-        else if (isContended || Execute is null)
+        else if (isContended || RunsInOrder || Execute is null)
         {
             Mode = ExecutionMode.LoopCached;
         }
@@ -178,6 +184,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
         RunTime = runTime;
         IsExecuted = true;
         _sideEffects = Transaction!.SideEffects;
+        Steps = Transaction.Budget.Steps;
     }
 
     /// <summary>Discards the latest run, and lets <see cref="ExecutionPolicy"/> choose the next.</summary>

@@ -7,6 +7,6 @@ namespace KvStore.Node.Execution;
 /// <param name="Failure">The exception with which the command fails, if it does.</param>
 internal readonly record struct RunResult(Interruption? Interruption = null, Exception? Failure = null)
 {
-    /// <summary>How long a run on a worker thread has taken.</summary>
+    /// <summary>How long a run on the loop or on a worker thread has taken.</summary>
     public TimeSpan Duration { get; init; }
 }

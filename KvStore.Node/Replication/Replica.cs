@@ -28,6 +28,7 @@ internal sealed class Replica
     private readonly TimeProvider _time;
     private readonly ILogger _log;
     private readonly CommandScheduler _scheduler;
+    private readonly PipelineTurns _turns;
     private readonly WriteAdmission _admission;
     private readonly Proposer _proposer;
     private readonly PendingWrites _writes;
@@ -72,7 +73,9 @@ internal sealed class Replica
         _writes = new PendingWrites(Raft, Commands, Statistics);
         _reads = new PendingReads(RaftNode, options.WriteTimeout);
         Waits = new WriteWaits(time);
-        _scheduler = new CommandScheduler(Commands, Executor, runner, Waits, Clock, threads, options.MaxCommandTime);
+        _turns = new PipelineTurns(Clock);
+        _scheduler = new CommandScheduler(
+            Commands, Executor, runner, _turns, Waits, Clock, threads, options.MaxCommandTime);
         Policies = new ReplicaPolicies(options, store, RaftNode, network, Alarms);
         var appender = new LogAppender(options, store, RaftNode, Commands.Blocked, _writes, Clock);
         Fences = new AttemptFences(Raft, Clock);
@@ -87,7 +90,8 @@ internal sealed class Replica
         _admission = new WriteAdmission(
             options, store, Raft, Commands, _scheduler, largeWrites, _reads, Fences, Policies, Evictor, Clock);
         _proposer = new Proposer(
-            options, Raft, Commands, _scheduler, Executor, appender, _reads, _admission, largeWrites, Pacer, Clock);
+            options, Raft, Commands, _scheduler, _turns, Executor, appender, _reads, _admission, largeWrites, Pacer,
+            Clock);
         Comparison = new StateComparison(
             options, store, Raft, Clock, Pacer, network, _inbox.RunOnWorker, health, Alarms, log);
         Membership = new MembershipPublisher(options.NodeId, Raft, network);
@@ -337,15 +341,16 @@ internal sealed class Replica
         RaftNode.SetApplyBehind(_applier.IsBehind);
         Reads.StartConfirmation();
 
-        var mayDelayBatch =
-            _scheduler.QueueWait == WaitReason.None && !_admission.HasApplyBacklog && _admission.NextTimer is null;
+        var mayDelayBatch = _scheduler.QueueWait == WaitReason.None
+            && !_turns.HasYielded
+            && _admission is { HasApplyBacklog: false, NextTimer: null };
         var batchDelay = mayDelayBatch ? Commands.GetBatchDelay(Executor.OffloadedCount) : TimeSpan.Zero;
         var wasTransferring = Raft.IsTransferringLeadership;
         var queueWait = _admission.GetQueueWait(isCollecting: batchDelay > TimeSpan.Zero);
         var mayPropose = queueWait == WaitReason.None;
         if (mayPropose)
         {
-            _proposer.ProposePending();
+            _proposer.ProposePending(Policies.Disk.SyncMs);
             queueWait = _admission.HasApplyBacklog ? WaitReason.ApplyBacklog : _scheduler.QueueWait;
         }
 
@@ -410,7 +415,7 @@ internal sealed class Replica
         _inbox.DiscardMessages();
         Pacer.Sample();
         _proposer.CheckExclusiveExecution();
-        _proposer.ProposePending(); // Rejects the commands.
+        _proposer.ProposePending(Policies.Disk.SyncMs); // Rejects the commands.
         ReadIndexes.SendRequests();
         ReadIndexes.CompleteReady();
         _reads.CompleteReady(Now);

@@ -39,7 +39,7 @@ internal enum WaitReason
     /// <summary>The write runs again on a worker thread, because it needs the disk or takes long.</summary>
     Worker,
 
-    /// <summary>The write is part of a bulk load, which lets other clients go first.</summary>
+    /// <summary>The write's connection has had its turn, or is part of a bulk load. Other clients go first.</summary>
     BulkLoad,
 
     /// <summary>The write's proxy has yet to receive earlier replies that the log does not hold.</summary>

@@ -251,7 +251,7 @@ public sealed class CommandExecutorTests : IDisposable
     public async Task The_commands_that_an_exclusive_execution_held_back_go_before_the_next_one()
     {
         var scheduler = new CommandScheduler(
-            _queue, _executor, _runner, new(TimeProvider.System), _clock, _threads, TimeSpan.FromSeconds(30));
+            _queue, _executor, _runner, new(_clock), new(TimeProvider.System), _clock, _threads, TimeSpan.FromHours(1));
         var nextExclusive = await SubmitAsync("next exclusive");
         var exclusive = await SubmitAsync("exclusive");
         Assert.Same(nextExclusive, Dequeue());

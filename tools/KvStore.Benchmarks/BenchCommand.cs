@@ -70,6 +70,12 @@ internal sealed class BenchCommand(IAnsiConsole console)
             return 0;
         }
 
+        if (settings.Turns)
+        {
+            await new TurnsBenchmark(console, settings).RunAsync(cancellationToken);
+            return 0;
+        }
+
         if (settings.Shards)
         {
             await new ShardBenchmark(console, settings).RunAsync(cancellationToken);

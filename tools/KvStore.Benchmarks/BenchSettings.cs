@@ -43,6 +43,8 @@ internal sealed record BenchSettings : IToolSettings
 
     public bool Distance { get; init; }
 
+    public bool Turns { get; init; }
+
     public int CpuPercent { get => _cpuPercent ?? 5; init => _cpuPercent = value; }
 
     public bool Alone { get; init; }
@@ -51,7 +53,7 @@ internal sealed record BenchSettings : IToolSettings
     {
         get => _connections
             ?? (Workloads || Eviction || Shards || Readers || Background ? [50]
-                : LargeData || Move ? [4] : [1, 50, 200]);
+                : LargeData || Move ? [4] : Turns ? [1, 4] : [1, 50, 200]);
         init => _connections = value;
     }
 
@@ -84,7 +86,8 @@ internal sealed record BenchSettings : IToolSettings
 
     public int Followers
     {
-        get => _followers ?? (LargeData || Eviction || Shards || Move || SlowDisk || Failover || Background ? 2 : 5);
+        get => _followers
+            ?? (LargeData || Eviction || Shards || Move || SlowDisk || Failover || Background || Turns ? 2 : 5);
         init => _followers = value;
     }
 
@@ -173,6 +176,11 @@ internal sealed record BenchSettings : IToolSettings
             + "recover from the loss of a region. Needs Linux. Defaults: 1000000 keys of 1000 bytes, and the --rows "
             + $"{string.Join(',', DistanceBenchmark.Rows)}.",
             (settings, value) => settings with { Distance = value })
+        .Add<bool>(
+            "--turns",
+            "Measure one client's writes while others pipeline expensive ones, alongside the --systems and any "
+            + "--baseline. Defaults: 2 followers, and 1 and 4 connections that load.",
+            (settings, value) => settings with { Turns = value })
         .Add<int>(
             "--cpu-percent PERCENT",
             "With --shards or --readers: the limit of each server process, as a percentage of one core. Default: 5.",
@@ -290,6 +298,7 @@ internal sealed record BenchSettings : IToolSettings
             && !Directory.Exists(Path.Combine(path, "bullmq")) =>
             "--node-modules must be a directory that contains bullmq. Create it with: npm install bullmq ioredis",
         { Workloads: false } when Direct || WaitAof => "--direct and --waitaof need --workloads.",
+        { Turns: true } => FindTurnsError(),
         { Background: true } => FindBackgroundError(),
         { Distance: true } => FindDistanceError(),
         { Readers: true } => FindReadersError(),
@@ -315,6 +324,16 @@ internal sealed record BenchSettings : IToolSettings
         names?.Split(',').Except(knownNames).FirstOrDefault() is { } name
             ? $"{option} contains '{name}', which is not one of {string.Join(',', knownNames)}."
             : null;
+
+    private string? FindTurnsError() => this switch
+    {
+        _ when Workloads || LargeData || Eviction || NewMember || Shards || Move || Reads || CatchUp || SlowDisk
+            || Failover || Readers || Distance || Background || (Plot ?? Rows ?? NodeModules) is not null
+            || (_cpuPercent ?? _keys ?? _valueBytes) is not null =>
+            "--turns takes only --connections, --rounds, --seconds, --followers, --systems, --alone, --baseline and "
+            + "--cache-size-mb.",
+        _ => FindUnknownName("--systems", Systems, WorkloadBenchmark.ComparisonStores),
+    };
 
     private string? FindBackgroundError() => this switch
     {

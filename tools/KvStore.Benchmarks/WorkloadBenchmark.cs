@@ -17,19 +17,7 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
     {
         var basePath = OutputFiles.Prepare(settings.Output, "workloads");
         using ClusterList clusters = [];
-        var systems = new List<WorkloadSystem>();
-        foreach (var system in CreateSystems())
-        {
-            systems.Add(system);
-            clusters.AddRange(new[] { system.Cluster.Store, system.Cluster }.Except(clusters).ToList());
-        }
-
-        foreach (var cluster in clusters)
-        {
-            console.WriteLine($"Starting {cluster.Name}");
-            await cluster.StartAsync(cancellationToken);
-        }
-
+        var systems = await StartSystemsAsync(clusters, cancellationToken);
         var results = await MeasureAsync(systems, cancellationToken);
         var title = $"Median commands per second; connections: {settings.Connections[0]}; "
             + $"rounds: {settings.Rounds} of {settings.Seconds} s";
@@ -45,6 +33,26 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
         }
 
         return results.TrueForAll(result => result.GetThroughput(SystemRole.KvStore) is not null) ? 0 : 1;
+    }
+
+    /// <summary>Starts KvStore, and the stores and the baseline that the options select.</summary>
+    /// <param name="clusters">Receives what the caller has to dispose.</param>
+    public async Task<List<WorkloadSystem>> StartSystemsAsync(ClusterList clusters, CancellationToken cancellationToken)
+    {
+        var systems = new List<WorkloadSystem>();
+        foreach (var system in CreateSystems())
+        {
+            systems.Add(system);
+            clusters.AddRange(new[] { system.Cluster.Store, system.Cluster }.Except(clusters).ToList());
+        }
+
+        foreach (var cluster in clusters)
+        {
+            console.WriteLine($"Starting {cluster.Name}");
+            await cluster.StartAsync(cancellationToken);
+        }
+
+        return systems;
     }
 
     private async Task<List<WorkloadResult>> MeasureAsync(

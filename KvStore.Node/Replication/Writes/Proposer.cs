@@ -17,6 +17,7 @@ internal sealed class Proposer(
     RaftStatus raft,
     CommandQueue commands,
     CommandScheduler scheduler,
+    PipelineTurns turns,
     CommandExecutor executor,
     LogAppender appender,
     PendingReads reads,
@@ -60,7 +61,8 @@ internal sealed class Proposer(
     }
 
     /// <summary>Processes pending commands until none are left or this iteration's time is used up.</summary>
-    public void ProposePending()
+    /// <param name="syncMs">How long an fsync takes.</param>
+    public void ProposePending(double syncMs)
     {
         if (admission.HasStrandedClients)
         {
@@ -75,7 +77,9 @@ internal sealed class Proposer(
         }
 
         admission.BeginIteration();
-        var deadline = clock.Elapsed + MaxTimePerIteration;
+        var startedAt = clock.Elapsed;
+        var deadline = startedAt + MaxTimePerIteration;
+        turns.BeginIteration(startedAt, syncMs);
         if (largeWrites.Run is { } run)
         {
             largeWrites.ContinueRun(admission.IsStillAdmitted(run.Command));
@@ -87,6 +91,7 @@ internal sealed class Proposer(
             ProposeBatch(deadline);
         }
 
+        turns.EndIteration();
         admission.EndIteration();
     }
 
@@ -140,7 +145,7 @@ internal sealed class Proposer(
     {
         var batchBytes = 0;
         admission.BeginBatch();
-        while (batchBytes < options.Limits.MaxMessageBytes && clock.Elapsed < deadline)
+        for (var now = clock.Elapsed; batchBytes < options.Limits.MaxMessageBytes && now < deadline;)
         {
             // A settings change is proposed on its own, so it cannot follow entries that are still being collected.
             var command = scheduler.Dequeue(CanTakeWaiting, CanRetryBlocked, allowSettingsChange: !appender.HasBatch);
@@ -149,57 +154,67 @@ internal sealed class Proposer(
                 break;
             }
 
-            var verdict = admission.CheckCommand(command) ?? Validate(command);
-            if (verdict is Verdict.Append)
-            {
-                verdict = admission.Admit(command);
-            }
-
-            if (verdict is Verdict.Append && command.Transaction is { } txn)
-            {
-                if (largeWrites.IsLarge(command) && !largeWrites.TakeTurnOrWait(command))
-                {
-                    continue;
-                }
-
-                OnAdmitted(command, txn);
-            }
-
-            switch (verdict)
-            {
-                case Verdict.Append when command.UpdateSettings is not null:
-                    appender.ProposeSettings(command);
-                    break;
-                case Verdict.Append when largeWrites.IsLarge(command):
-                    largeWrites.StartRun(command);
-                    continue;
-                case Verdict.Append:
-                    var entryBytes = largeWrites.Interleave(command);
-                    batchBytes += entryBytes;
-                    admission.OnAppended(command, entryBytes);
-                    break;
-                case Verdict.Duplicate duplicate:
-                    appender.TrackDuplicate(command, duplicate.Index);
-                    break;
-                case Verdict.Block:
-                    commands.Blocked.Add(command); // No write runs between validation and blocking: no lost wake-up.
-                    break;
-                case Verdict.Offload:
-                    scheduler.Offload(command, raft.Term);
-                    continue;
-                case Verdict.Wait wait:
-                    scheduler.Hold(command, wait.Reason);
-                    largeWrites.EndTurn(command); // Other large writes go on, and an eviction can be one of them.
-                    continue;
-                case Verdict.Respond response:
-                    Respond(command, response);
-                    break;
-            }
-
-            largeWrites.OnSequenced(command);
+            var startedAt = now;
+            batchBytes += Propose(command);
+            now = clock.Elapsed;
+            turns.Charge(command, now - startedAt);
         }
 
         appender.ProposeBatch();
+    }
+
+    /// <returns>The size of the data that the command has added to the batch, in bytes.</returns>
+    private int Propose(PendingCommand command)
+    {
+        var verdict = admission.CheckCommand(command) ?? Validate(command);
+        if (verdict is Verdict.Append)
+        {
+            verdict = admission.Admit(command);
+        }
+
+        if (verdict is Verdict.Append && command.Transaction is { } txn)
+        {
+            if (largeWrites.IsLarge(command) && !largeWrites.TakeTurnOrWait(command))
+            {
+                return 0;
+            }
+
+            OnAdmitted(command, txn);
+        }
+
+        var entryBytes = 0;
+        switch (verdict)
+        {
+            case Verdict.Append when command.UpdateSettings is not null:
+                appender.ProposeSettings(command);
+                break;
+            case Verdict.Append when largeWrites.IsLarge(command):
+                largeWrites.StartRun(command);
+                return 0;
+            case Verdict.Append:
+                entryBytes = largeWrites.Interleave(command);
+                admission.OnAppended(command, entryBytes);
+                break;
+            case Verdict.Duplicate duplicate:
+                appender.TrackDuplicate(command, duplicate.Index);
+                break;
+            case Verdict.Block:
+                commands.Blocked.Add(command); // No write runs between validation and blocking: no lost wake-up.
+                break;
+            case Verdict.Offload:
+                scheduler.Offload(command, raft.Term);
+                return 0;
+            case Verdict.Wait wait:
+                scheduler.Hold(command, wait.Reason);
+                largeWrites.EndTurn(command); // Other large writes go on, and an eviction can be one of them.
+                return 0;
+            case Verdict.Respond response:
+                Respond(command, response);
+                break;
+        }
+
+        largeWrites.OnSequenced(command);
+        return entryBytes;
     }
 
     /// <summary>Ensures that a command has been executed against the current log tail, if the loop can.</summary>

@@ -57,6 +57,28 @@ public sealed class SchedulingTests
         Assert.Null(pipeline.Current);
     }
 
+    [Theory]
+    [InlineData(1.0, "a1 b1 other a2 b2 a3 b3")]
+    [InlineData(0.5, "a1 a2 b1 b2 other a3 b3")]
+    [InlineData(0.1, "a1 a2 a3 b1 b2 b3 other")]
+    public void Connections_take_turns_by_the_cost_of_their_commands(double turns, string order)
+    {
+        foreach (var load in "ab")
+        {
+            var pipeline = new CommandPipeline();
+            for (var i = 1; i <= 3; i++)
+            {
+                Submit($"{load}{i}", HotKey, pipeline, txn =>
+                    txn.Budget.Steps += (long)(turns * PipelineTurns.Turn.TotalMicroseconds));
+            }
+        }
+
+        Submit("other", HotKey, new CommandPipeline());
+        _cluster.Wait(1);
+
+        AssertLogOrder(order.Split(' '));
+    }
+
     [Fact]
     public void A_pipeline_continues_after_its_offloaded_command_has_failed()
     {

@@ -58,16 +58,18 @@ internal sealed record SimulatedCommand(
 
     /// <summary>
     /// Creates the command to submit. Every other one declares no key, as a script might, so that it is executed
-    /// optimistically even if its key is contended.
+    /// optimistically even if its key is contended. Every third one of a pipeline uses up its connection's turn.
     /// </summary>
     public PendingCommand ToPendingCommand(
         LogPosition sessionToken = default, CommandPipeline? pipeline = null, RelayedExecution? relayed = null)
     {
+        var endsTurn = pipeline is not null && Id % 3 == 0;
         PendingCommand pending = null!;
         return pending = new(Id % 2 == 0 ? [] : Encoding.UTF8.GetBytes(Operations[0].Key), arrivedAt: 1)
         {
             Execute = txn =>
             {
+                txn.Budget.Steps += endsTurn ? (long)PipelineTurns.Turn.TotalMicroseconds : 0;
                 Execute(txn);
                 relayed?.OnExecuted(pending);
             },

@@ -155,7 +155,7 @@ internal sealed class ServerComparison : IDisposable
     private static bool HasChanged(WatchedKey watched, Transaction txn)
     {
         txn.Select(watched.Key.Database);
-        return (watched.Position is not null || txn.Read(watched.Key.Key.Span).Value is not null)
+        return (watched.Existed || txn.Read(watched.Key.Key.Span).Value is not null)
             && watched.HasChanged(txn);
     }
 
@@ -185,7 +185,8 @@ internal sealed class ServerComparison : IDisposable
             var requests = Array.ConvertAll(step, RandomKeyspace.ToBytes);
             var before = store.BeginTransaction();
             var watched = Array.ConvertAll(
-                RandomKeyspace.ToBytes(GetWatchedKeys(step)), key => WatchedKey.Capture(before, key));
+                RandomKeyspace.ToBytes(GetWatchedKeys(step)), key => new WatchedKey(new(before.Database, key)));
+            Array.ForEach(watched, key => key.Capture(before));
             (RunsInTransaction(step) ? store.ExecuteTransaction(requests) : store.Execute(requests[0]))
                 .WriteTo(output, isResp3);
             return ServerReply.Read(new MemoryStream(output.WrittenSpan.ToArray())) with

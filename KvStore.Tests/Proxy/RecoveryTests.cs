@@ -224,6 +224,23 @@ public sealed class RecoveryTests
     }
 
     [Theory]
+    [MemberData(nameof(Losses))]
+    public async Task A_watch_between_two_recovered_writes_still_guards_its_transaction(Loss loss)
+    {
+        await using var test = await RelayScenario.StartAsync();
+        var client = await test.ConnectAsync("PING");
+
+        test.SilenceLeader();
+        await client.SendPipelineAsync("INCR n", "WATCH n", "MULTI", "INCR n", "EXEC", "DBSIZE", "WATCH w", "INCR m");
+        await test.WaitForReplyAsync("GET m", "$1 1");
+        await test.LoseLeaderAsync(loss);
+
+        Assert.Equal([":1", "+OK", "+OK", "+QUEUED", "*1 :2", ":1", "+OK", ":1"], await client.ReadRepliesAsync(8));
+        await test.ConnectAsync("SET w other");
+        Assert.Equal("*-1", (await client.ExecutePipelineAsync("MULTI", "SET w own", "EXEC"))[^1]);
+    }
+
+    [Theory]
     [InlineData(Loss.Crash)]
     [InlineData(Loss.BrokenLink)]
     public async Task A_message_is_not_published_twice(Loss loss)

@@ -14,11 +14,13 @@ internal sealed class DistanceBenchmark(IAnsiConsole console, BenchSettings sett
 
     private static readonly TimeSpan CutInterval = TimeSpan.FromSeconds(5);
 
-    private static readonly (string Name, int Commands, int ValueBytes)[] Requests =
+    private static readonly (string Name, int Count, Action<RequestWriter, int> Write)[] Requests =
     [
-        ("SET", 1, 100),
-        ("20,000 SETs in one pipeline", 20_000, 100),
-        ("a SET of 30 MiB", 1, 30 << 20),
+        ("SET", 1, (request, key) => WriteSet(request, key)),
+        ("20,000 SETs in one pipeline", 20_000, (request, key) => WriteSet(request, key)),
+        ("50 pairs of SET and DBSIZE", 50, (request, key) => WriteSet(request, key).Command("DBSIZE", 0)),
+        ("50 transactions with WATCH", 50, WriteTransaction),
+        ("a SET of 30 MiB", 1, (request, key) => WriteSet(request, key, valueBytes: 30 << 20)),
     ];
 
     // The seconds of each round: first of this build, and then of any baseline.
@@ -58,6 +60,12 @@ internal sealed class DistanceBenchmark(IAnsiConsole console, BenchSettings sett
         }
     }
 
+    private static RequestWriter WriteSet(RequestWriter request, int key, int valueBytes = 100) =>
+        request.WriteCommand("SET", 2).Name("key", key).RandomValue(valueBytes);
+
+    private static void WriteTransaction(RequestWriter request, int key) =>
+        WriteSet(request.Command("WATCH", 1).Name("key", key).Command("MULTI", 0), key).Command("EXEC", 0);
+
     /// <returns>The seconds from the request that adds a spare node until it votes.</returns>
     private static async Task<double> AddFollowerAsync(DistantCluster cluster, CancellationToken cancellationToken)
     {
@@ -73,7 +81,7 @@ internal sealed class DistanceBenchmark(IAnsiConsole console, BenchSettings sett
     {
         using var cluster = new DistantCluster(build, DistantCluster.Far);
         await cluster.StartAsync(keyCount: 0, cancellationToken);
-        foreach (var (name, commands, valueBytes) in Requests)
+        foreach (var (name, count, write) in Requests)
         {
             var protocol = RedisProtocol.CreateFactory(WriteRequest, wait: null, seed: 1);
             var target = new BenchTarget(name, cluster.Store, protocol);
@@ -89,9 +97,9 @@ internal sealed class DistanceBenchmark(IAnsiConsole console, BenchSettings sett
 
             void WriteRequest(RequestWriter request, int round)
             {
-                for (var i = 0; i < commands; i++)
+                for (var i = 0; i < count; i++)
                 {
-                    request.WriteCommand("SET", 2).Name("key", i).RandomValue(valueBytes);
+                    write(request, i);
                 }
             }
         }

@@ -40,6 +40,9 @@ internal sealed class CallRecorder(RedisConnection connection)
     /// <summary>The subcommand of <see cref="Current"/>; null if it has none, or was queued.</summary>
     public Subcommand? Subcommand { get; set; }
 
+    /// <summary><see cref="Current"/> on its way through the loop, where it may yet run; otherwise null.</summary>
+    public SubmittedCommand? Submitted { private get; set; }
+
     /// <summary>The timestamp from which the current command is timed.</summary>
     public long StartedAt { get; private set; } = connection.ConnectedAt;
 
@@ -71,16 +74,28 @@ internal sealed class CallRecorder(RedisConnection connection)
     /// <summary>Notes the reply to the current command, if it is known before the command is recorded.</summary>
     public void OnReply(in Reply reply) => _replyBytes = reply.CountEncodedBytes();
 
-    /// <summary>Records the reply to an earlier command, which has been in flight.</summary>
-    /// <param name="request">The request; empty if the command has not kept it.</param>
-    public void RecordLateReply(Command? command, Arguments request, in Reply reply)
+    /// <summary>Logs an earlier command, which has been in flight, if it was slow or its reply is large.</summary>
+    public void RecordLateReply(Command? command, SubmittedCommand submitted, in Reply reply)
     {
-        var bytes = reply.CountEncodedBytes();
-        if (bytes >= _server.LargeReplyLog.Threshold && command?.Has(CommandFlags.SkipMonitor) == false)
+        if (command?.Has(CommandFlags.SkipMonitor) != false)
         {
-            var logged = request.Count > 0 ? request : Arguments.Create([Encoding.UTF8.GetBytes(command.Name)]);
-            Log(_server.LargeReplyLog, logged, bytes);
+            return;
         }
+
+        var microseconds = submitted.RunTime.TotalMicroseconds;
+        if (microseconds > _server.SlowLog.Threshold)
+        {
+            Log(_server.SlowLog, GetRequest(), (long)microseconds);
+        }
+
+        var bytes = reply.CountEncodedBytes();
+        if (bytes >= _server.LargeReplyLog.Threshold)
+        {
+            Log(_server.LargeReplyLog, GetRequest(), bytes);
+        }
+
+        Arguments GetRequest() =>
+            submitted.Request.Count > 0 ? submitted.Request : Arguments.Create([Encoding.UTF8.GetBytes(command.Name)]);
     }
 
     /// <summary>Adds the batch to the node's statistics.</summary>
@@ -130,6 +145,9 @@ internal sealed class CallRecorder(RedisConnection connection)
         var microseconds = ticks * _microsecondsPerTick;
         int? bucket = isTimed ? LatencyHistogram.GetBucket((long)microseconds) : null;
         StartedAt = now;
+        var submitted = Submitted;
+        submitted?.CallTime = TimeSpan.FromMicroseconds(microseconds);
+        Submitted = null; // An idle connection must not keep its last request alive.
         if (_replyBytes >= _server.LargeReplyLog.Threshold && !command.Has(CommandFlags.SkipMonitor))
         {
             Log(_server.LargeReplyLog, request, _replyBytes);
@@ -159,7 +177,7 @@ internal sealed class CallRecorder(RedisConnection connection)
             return;
         }
 
-        if (microseconds > _server.SlowLog.Threshold)
+        if (submitted is null && microseconds > _server.SlowLog.Threshold)
         {
             Log(_server.SlowLog, request, (long)microseconds);
         }

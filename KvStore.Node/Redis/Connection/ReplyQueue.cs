@@ -160,6 +160,7 @@ internal sealed class ReplyQueue(
     {
         _lastSubmitted = command;
         _submittedCount++;
+        calls.Submitted = command;
         Add(command);
         return new ValueTask(command.SubmitAsync());
     }
@@ -206,7 +207,7 @@ internal sealed class ReplyQueue(
 
         if (command is SubmittedCommand submitted)
         {
-            calls.RecordLateReply(call, submitted.Request, reply);
+            calls.RecordLateReply(call, submitted, reply);
         }
 
         Write(reply, isSuppressed, position, call);

@@ -38,6 +38,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     /// <param name="request">A copy of the request that outlives the connection's receive buffer.</param>
     /// <param name="bytes">The memory that the request and its reply occupy while the command is in flight.</param>
     /// <param name="isExpensive">Whether the command starts on a dedicated thread even if its request is small.</param>
+    /// <param name="runsInOrder">See <see cref="PendingCommand.RunsInOrder"/>. The request must be small.</param>
     /// <param name="wait">
     /// The keys to block on while the handler returns a null reply, and the type that wakes it; null not to block.
     /// </param>
@@ -50,6 +51,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         Arguments request,
         long bytes = 0,
         bool isExpensive = false,
+        bool runsInOrder = false,
         (IEnumerable<ReadOnlyMemory<byte>> Keys, DataType? Type)? wait = null)
     {
         _connection = connection;
@@ -69,6 +71,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
             Execute = Execute,
             IsReadOnly = !isWrite,
             IsExpensive = isExpensive || request.ByteCount > Limits.LargeBytes,
+            RunsInOrder = runsInOrder,
             RequestBytes = bytes,
             Pipeline = connection.Replies.Pipeline,
             Relayed = connection.Relay is null ? null : this,
@@ -91,6 +94,12 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     /// <summary>The request; empty if the handler has no use for it.</summary>
     public Arguments Request => _request;
 
+    /// <summary>How long the command has kept its connection busy, as by running on that thread.</summary>
+    public TimeSpan CallTime { private get; set; }
+
+    /// <summary>How long a completed command has taken to run, on its connection's thread or on another.</summary>
+    public TimeSpan RunTime => _pending.RunTime > CallTime ? _pending.RunTime : CallTime;
+
     /// <summary>The memory that the request occupies.</summary>
     public long RequestMemoryBytes { private get; init; }
 
@@ -99,6 +108,12 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     /// the log. The client's next command must then wait for this one.
     /// </summary>
     public bool HasSecretArguments { private get; init; }
+
+    /// <summary>
+    /// Whether the command changes the session, so that a recovery must run it again, and not find its reply in a
+    /// receipt. One that has failed has its reply logged like any other.
+    /// </summary>
+    public bool IsRepeatable { private get; init; }
 
     /// <remarks>A large request stays with <see cref="ClientMemory"/>, which has reserved its memory.</remarks>
     public long HeldBytes => RequestMemoryBytes > Limits.LargeBytes ? 0 : RequestMemoryBytes;
@@ -252,9 +267,10 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         {
             receipts.IsFenced = true; // The next leader executes it, and must do so before the session's later writes.
         }
-        else if (!HasSecretArguments)
+        else if (!HasSecretArguments && CreateReply(result) is var reply
+            && (!IsRepeatable || reply.Kind == ReplyKind.Error))
         {
-            receipts.Add(_relayedRequest.End, CreateReply(result), _isResp3);
+            receipts.Add(_relayedRequest.End, reply, _isResp3);
         }
     }
 

@@ -5,7 +5,7 @@ namespace KvStore.Node.Redis;
 /// <summary>The keys that one client watches.</summary>
 internal sealed class WatchedKeySet
 {
-    private const int KeyOverheadBytes = 192; // An estimate of a key's entry and array.
+    private const int KeyOverheadBytes = 192; // An estimate of a key's entry, state and array.
 
     private readonly Dictionary<DatabaseKey, WatchedKey> _keys = [];
 

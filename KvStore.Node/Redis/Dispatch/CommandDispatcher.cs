@@ -44,9 +44,7 @@ internal static class CommandDispatcher
             IExecutableCommand executable => executable.ExecuteAsync(connection, request),
             BlockingCommand blocking when blocking.ParseWait(request) is { } wait =>
                 BlockingExecution.ExecuteAsync(blocking, connection, request.Copy(), wait),
-            KeyspaceCommand keyspace when connection.IsReader && !keyspace.Has(CommandFlags.Stale) =>
-                connection.Reads.ExecuteAsync(keyspace.Handler, request),
-            KeyspaceCommand keyspace => connection.ExecuteInOrderAsync(keyspace.ReadAsync, request),
+            KeyspaceCommand report when report.Has(CommandFlags.Stale) => ReportAsync(report, connection, request),
             _ when command.Has(CommandFlags.SelectsDatabase) => SelectDatabase(connection, request),
             _ => SubmitOrReadAsync((DataCommand)command, connection, request),
         };
@@ -58,27 +56,33 @@ internal static class CommandDispatcher
     public static ValueTask SubmitOrReadAsync(DataCommand command, RedisConnection connection, Arguments request)
     {
         connection.TrackKeys(command, request);
-        if (command.IsWrite || (command.Keys.HasFixedKeys && connection.Replies.HasSubmitted))
+        var readsStore = command.Keys.HasFixedKeys || command.Keys.HasFinder || command is KeyspaceCommand;
+        if (!command.IsWrite && !(readsStore && connection.Replies.HasSubmitted))
         {
-            var copy = request.Copy();
-            var key = command.GetFirstKey(copy);
-            var bytes = command.EstimateBytes(copy);
-            return connection.SubmitAsync(
-                new SubmittedCommand(connection, command.Name, command.IsWrite, key, command.Handler, copy, bytes));
+            return connection.Reads.ExecuteAsync(command.Handler, request);
         }
 
-        // The keys have no fixed positions, as in XREAD. The read must still see the client's in-flight writes.
-        return command.CanAccessMultipleKeys && request.Count > 2 && connection.Replies.HasSubmitted
-            ? connection.ExecuteInOrderAsync(command.ReadAsync, request)
-            : connection.Reads.ExecuteAsync(command.Handler, request);
+        // A read of the keyspace that ran ahead would conflict with every new key.
+        var copy = request.Copy();
+        return connection.SubmitAsync(new SubmittedCommand(
+            connection,
+            command.Name,
+            command.IsWrite,
+            command.GetFirstKey(copy),
+            command.Handler,
+            copy,
+            command.EstimateBytes(copy),
+            runsInOrder: command is KeyspaceCommand));
     }
 
     /// <summary>Estimates the memory that a request and its reply occupy while the request is in flight.</summary>
     public static long EstimateBytes(this DataCommand command, Arguments request) =>
         request.ByteCount + (command.IsWrite ? 0 : (request.Count - 1L) * ReplyQueue.EstimatedReadBytes);
 
-    private static Task<Reply> ReadAsync(this DataCommand command, RedisConnection connection, Arguments request) =>
-        connection.Reads.ReadAsync(command.Handler, request, allowsStale: command.Has(CommandFlags.Stale));
+    // INFO describes this node after the client's earlier commands, and works without a quorum.
+    private static ValueTask ReportAsync(DataCommand command, RedisConnection connection, Arguments request) =>
+        connection.ExecuteInOrderAsync(
+            (_, _) => connection.Reads.ReadAsync(command.Handler, request, allowsStale: true), request);
 
     // On its own, SELECT changes the connection at once. The commands in flight have already taken their database.
     private static ValueTask SelectDatabase(RedisConnection connection, Arguments request)

@@ -48,7 +48,12 @@ public sealed class WatchedKeyTests : IDisposable
         Assert.True(HasChanged(watched));
     }
 
-    private WatchedKey Watch() => WatchedKey.Capture(_store.BeginTransaction(), "k"u8);
+    private WatchedKey Watch()
+    {
+        var watched = new WatchedKey(new(Database: 0, "k"u8.ToArray()));
+        watched.Capture(_store.BeginTransaction());
+        return watched;
+    }
 
     private bool HasChanged(WatchedKey watched) => watched.HasChanged(_store.BeginTransaction());
 }

@@ -33,7 +33,6 @@ public abstract class Command
         Flags = keys.IsMovable ? flags | CommandFlags.MovableKeys : flags;
         Flags |= Has(CommandFlags.NoAuth | CommandFlags.Admin) ? CommandFlags.SkipMonitor : CommandFlags.None;
         Keys = keys;
-        CanAccessMultipleKeys = keys.Last is not (0 or 1) || Has(CommandFlags.MovableKeys);
         if (subcommands is null)
         {
             Categories = AddImpliedCategories(categories, Flags);
@@ -108,9 +107,6 @@ public abstract class Command
 
     /// <summary>The index in <see cref="CommandTable.All"/>, which the table assigns.</summary>
     public int Id { get; internal set; }
-
-    /// <summary>Whether a request can name several keys, which must then be read from one consistent state.</summary>
-    public bool CanAccessMultipleKeys { get; }
 
     /// <summary>Whether the command has <see cref="CommandFlags.Write"/>.</summary>
     public bool IsWrite => Has(CommandFlags.Write);

@@ -39,6 +39,7 @@ internal sealed class CacheWriter(StateCache cache)
         AddKeys(added);
         added.Items = [.. _addedItems];
         _addedItems.Clear();
+        MarkCreations(added);
         MarkKeyspaceChange(added);
         Cache.KeyTree.Changes = added;
         Cache.ExpiryTree.Changes = added;
@@ -245,19 +246,23 @@ internal sealed class CacheWriter(StateCache cache)
         }
     }
 
+    // WATCH needs these even from Fill, whose hidden entries a client has yet to see.
+    private void MarkCreations(UnappliedEntry entry)
+    {
+        for (var i = 0; entry.ChangesKeyspace && i < entry.Items.Length; i++)
+        {
+            if (entry.Items[i] is KeyVersion { Exists: true } version)
+            {
+                Cache.Changes.OnCreated(version.Hash, entry.Index);
+            }
+        }
+    }
+
     private void MarkKeyspaceChange(UnappliedEntry entry, bool isOutOfOrder = false)
     {
         if (entry.ChangesKeyspace || isOutOfOrder)
         {
             _changes.BeginChange(KeyChangeTracker.KeyspaceHash);
-        }
-
-        for (var i = 0; entry.ChangesKeyspace && i < entry.Items.Length; i++)
-        {
-            if (entry.Items[i] is KeyVersion { Exists: true } version)
-            {
-                _changes.BeginChange(KeyChangeTracker.HashCreation(version.Hash));
-            }
         }
 
         if (entry.Entry.DeletesAll)

@@ -18,10 +18,10 @@ internal sealed class KeyChangeTracker(long cacheBytes)
 
     private const int CacheBytesPerStripe = 64;
     private const int MinStripes = 1 << 9;
-    private const int MaxStripes = 1 << 18; // 2 MiB of sequence numbers, from a cache of 8 MiB on.
+    private const int MaxStripes = 1 << 18; // 2 MiB for each array, from a cache of 8 MiB on.
 
-    private readonly long[] _stripeSequences = new long[
-        BitOperations.RoundUpToPowerOf2((uint)Math.Clamp(cacheBytes / CacheBytesPerStripe, MinStripes, MaxStripes))];
+    private readonly long[] _stripeSequences = CreateStripes(cacheBytes);
+    private readonly long[] _creationIndexes = CreateStripes(cacheBytes); // Of the last entry that may have made a key.
 
     private long _sequence;
     private long _changeAllSequence;
@@ -32,11 +32,8 @@ internal sealed class KeyChangeTracker(long cacheBytes)
     /// <summary>The sequence number of the last completed change. It is unrelated to log indexes.</summary>
     public long Sequence => Volatile.Read(ref _sequence);
 
-    /// <summary>Derives from a key's hash the hash that tracks the writes that may have created the key.</summary>
-    public static int HashCreation(int hash) => ~hash & int.MaxValue;
-
     /// <summary>Returns the hash that tracks only the removals from a reserved collection in the log tail.</summary>
-    public static int HashRemoval(int hash) => HashCreation(hash);
+    public static int HashRemoval(int hash) => ~hash & int.MaxValue;
 
     /// <summary>
     /// Returns true if no change to a key with this hash has started after sequence number <paramref name="since"/>.
@@ -45,7 +42,7 @@ internal sealed class KeyChangeTracker(long cacheBytes)
     public bool IsUnchanged(int hash, long since)
     {
         Volatile.ReadBarrier(); // The caller's read of the key must not be reordered after the checks below.
-        return Volatile.Read(ref GetStripe(hash)) <= since
+        return Volatile.Read(ref GetStripe(_stripeSequences, hash)) <= since
             && Volatile.Read(ref _changeAllSequence) <= since;
     }
 
@@ -53,8 +50,21 @@ internal sealed class KeyChangeTracker(long cacheBytes)
     public bool IsReservedUnchanged(int hash, long since)
     {
         Volatile.ReadBarrier();
-        return Volatile.Read(ref GetStripe(hash)) <= since && Volatile.Read(ref _changeReservedSequence) <= since;
+        return Volatile.Read(ref GetStripe(_stripeSequences, hash)) <= since
+            && Volatile.Read(ref _changeReservedSequence) <= since;
     }
+
+    /// <summary>Returns whether an entry after a log index may have created a key with this hash.</summary>
+    /// <param name="since">The sequence number at which that index was read.</param>
+    public bool WasCreated(int hash, long afterIndex, long since)
+    {
+        Volatile.ReadBarrier();
+        return Volatile.Read(ref GetStripe(_creationIndexes, hash)) > afterIndex
+            || Volatile.Read(ref _changeAllSequence) > since;
+    }
+
+    /// <summary>Records that the newest entry may create a key.</summary>
+    public void OnCreated(int hash, long index) => Volatile.Write(ref GetStripe(_creationIndexes, hash), index);
 
     /// <summary>Returns whether a deletion of all keys has started after a sequence number.</summary>
     public bool HasFlushed(long since) => Volatile.Read(ref _flushSequence) > since;
@@ -70,7 +80,7 @@ internal sealed class KeyChangeTracker(long cacheBytes)
     public void BeginAppend() => Volatile.Write(ref _appendSequence, _sequence + 1);
 
     /// <summary>Marks a key as changing. The caller changes it and then calls <see cref="EndChange"/>.</summary>
-    public void BeginChange(int hash) => Volatile.Write(ref GetStripe(hash), _sequence + 1);
+    public void BeginChange(int hash) => Volatile.Write(ref GetStripe(_stripeSequences, hash), _sequence + 1);
 
     /// <summary>Marks all keys as being deleted.</summary>
     public void BeginFlush() => Volatile.Write(ref _flushSequence, _sequence + 1);
@@ -86,5 +96,8 @@ internal sealed class KeyChangeTracker(long cacheBytes)
     /// <summary>Completes the change in progress and advances <see cref="Sequence"/>.</summary>
     public void EndChange() => Volatile.Write(ref _sequence, _sequence + 1);
 
-    private ref long GetStripe(int hash) => ref _stripeSequences[hash & (_stripeSequences.Length - 1)];
+    private static long[] CreateStripes(long cacheBytes) => new long[
+        BitOperations.RoundUpToPowerOf2((uint)Math.Clamp(cacheBytes / CacheBytesPerStripe, MinStripes, MaxStripes))];
+
+    private static ref long GetStripe(long[] stripes, int hash) => ref stripes[hash & (stripes.Length - 1)];
 }

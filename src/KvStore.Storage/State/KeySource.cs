@@ -104,11 +104,13 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     }
 
     /// <summary>
-    /// Returns whether a key may have been created in a namespace after a change sequence number, even if it was then
+    /// Returns whether a key may have been created in a namespace after a transaction began, even if it was then
     /// deleted again. False positives are possible.
     /// </summary>
-    public bool WasCreated(int ns, ReadOnlySpan<byte> key, long since) =>
-        !Changes.IsUnchanged(KeyChangeTracker.HashCreation(StoredKey.Hash(ns, key)), since);
+    /// <param name="afterIndex">That transaction's <see cref="Transaction.StartIndex"/>.</param>
+    /// <param name="since">Its <see cref="Transaction.StartSequence"/>.</param>
+    public bool WasCreated(int ns, ReadOnlySpan<byte> key, long afterIndex, long since) =>
+        Changes.WasCreated(StoredKey.Hash(ns, key), afterIndex, since);
 
     /// <summary>
     /// Returns whether a key may have been written or flushed in a namespace after a change sequence number. False

@@ -30,8 +30,8 @@ internal sealed class ReadSet(KeySource source)
     private List<int>? _treeHashes;
     private bool _hasKeyspaceAdvanced;
 
-    // Every read has seen the entries up to this one.
-    private long _startIndex = source.PartialCache.Entries.GetPrefixIndex(source.IncludesHidden);
+    /// <summary>Every read has seen the entries up to this one.</summary>
+    public long StartIndex { get; private set; } = source.PartialCache.Entries.GetPrefixIndex(source.IncludesHidden);
 
     /// <summary>The <see cref="KeyChangeTracker.Sequence"/> against which the reads are validated.</summary>
     public long StartSequence { get; private set; } = source.Changes.Sequence;
@@ -61,7 +61,7 @@ internal sealed class ReadSet(KeySource source)
         StartSequence = pinned?.Sequence ?? source.Changes.Sequence;
         var cache = source.PartialCache;
         CacheIdentity = pinned?.CacheIdentity ?? cache.Identity;
-        _startIndex = cache.Entries.GetPrefixIndex(source.IncludesHidden);
+        StartIndex = cache.Entries.GetPrefixIndex(source.IncludesHidden);
         BeginCommand();
         _treeHashes = null;
         _hasKeyspaceAdvanced = false;
@@ -192,7 +192,7 @@ internal sealed class ReadSet(KeySource source)
         if (!cache.TryReadFromMemory(GetKey(read), read.Hash, source.IncludesHidden, out var current, omitsValue: true))
         {
             // A write leaves memory only when it is applied, and none that came after the start has been.
-            return cache.Identity == CacheIdentity && cache.Entries.AppliedIndex <= _startIndex;
+            return cache.Identity == CacheIdentity && cache.Entries.AppliedIndex <= StartIndex;
         }
 
         // Positions alone are not enough: a missing key can be reported at the position of the entry that creates it.

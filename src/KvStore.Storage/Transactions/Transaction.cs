@@ -62,6 +62,9 @@ public sealed class Transaction(KeySource source)
     /// <summary>The <see cref="KeyChangeTracker.Sequence"/> at which the transaction began.</summary>
     public long StartSequence => _reads.StartSequence;
 
+    /// <summary>The log index up to which every read of the transaction sees all entries.</summary>
+    public long StartIndex => Pinned?.Keyspace.Position.Index ?? _reads.StartIndex;
+
     /// <summary>
     /// The cluster time in milliseconds, fixed for the transaction. Reading it makes the transaction
     /// time-dependent: <see cref="Validate"/> then fails once the time is stale.

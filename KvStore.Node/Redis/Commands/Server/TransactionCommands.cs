@@ -17,8 +17,7 @@ internal static class TransactionCommands
         new ConnectionCommand("multi", arity: 1, Common | Fast | NeverQueued, AclCategories.Transaction, Multi),
         new ExecCommand("exec", arity: 1, Common | NeverQueued, AclCategories.Transaction),
         new ConnectionCommand("discard", arity: 1, Common | Fast | NeverQueued, AclCategories.Transaction, Discard),
-        new AsyncCommand("watch", arity: -2, Common | Fast | NeverQueued, AclCategories.Transaction,
-            KeySpec.Range(1, -1, KeyAccess.None), WatchAsync),
+        new WatchCommand("watch", arity: -2, Common | Fast | NeverQueued, AclCategories.Transaction),
         new ConnectionCommand("unwatch", arity: 1, Common | Fast, AclCategories.Transaction, Unwatch),
     ];
 
@@ -36,33 +35,53 @@ internal static class TransactionCommands
         return Unwatch(connection, request);
     }
 
-    private static async Task<Reply> WatchAsync(RedisConnection connection, Arguments request)
-    {
-        CommandException.ThrowIf(connection.Multi is not null, "ERR WATCH inside MULTI is not allowed");
-
-        // The handler can run several times, and the command can still fail afterwards. Only the final result counts.
-        // The reply reveals nothing about the keys, and EXEC fails if the captured writes are lost.
-        List<WatchedKey> captured = [];
-        var reply = await connection.Reads.ReadAsync(Capture, request, allowsStale: true);
-        if (reply.Kind != ReplyKind.Error)
-        {
-            connection.WatchedKeys ??= new WatchedKeySet();
-            captured.ForEach(connection.WatchedKeys.Add);
-        }
-
-        return reply;
-
-        Reply Capture(Transaction txn, Arguments request)
-        {
-            captured = [.. request.Rest.Select(key => WatchedKey.Capture(txn, key.Span))];
-            return Reply.Ok;
-        }
-    }
-
     private static Reply Unwatch(RedisConnection connection, Arguments request)
     {
         connection.WatchedKeys = null;
         return Reply.Ok;
+    }
+
+    // The reply reveals nothing about the keys, and EXEC fails if the captured writes are lost.
+    private sealed class WatchCommand(string name, int arity, CommandFlags flags, AclCategories categories)
+        : Command(name, arity, flags, categories, KeySpec.Range(1, -1, KeyAccess.None)), IExecutableCommand
+    {
+        public ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
+        {
+            CommandException.ThrowIf(connection.Multi is not null, "ERR WATCH inside MULTI is not allowed");
+            var keys = request.Rest.Select(key => new WatchedKey(new(connection.Database, key.ToArray()))).ToList();
+            if (!connection.Replies.HasSubmitted || keys.Count > RedisConnection.MaxKeysPerYield)
+            {
+                return connection.ExecuteInOrderAsync(WatchAloneAsync, request);
+            }
+
+            // The keys are captured right after the client's earlier writes, without waiting for those to commit.
+            AddKeys();
+            var copy = request.Copy();
+            return connection.SubmitAsync(new SubmittedCommand(
+                connection, Name, isWrite: false, key: default, Capture, copy, copy.ByteCount, runsInOrder: true)
+            {
+                IsRepeatable = true,
+            });
+
+            async Task<Reply> WatchAloneAsync(RedisConnection connection, Arguments request)
+            {
+                var reply = await connection.Reads.ReadAsync(Capture, request, allowsStale: true);
+                if (reply.Kind != ReplyKind.Error)
+                {
+                    AddKeys();
+                }
+
+                return reply;
+            }
+
+            void AddKeys() => keys.ForEach((connection.WatchedKeys ??= new WatchedKeySet()).Add);
+
+            Reply Capture(Transaction txn, Arguments request)
+            {
+                keys.ForEach(key => key.Capture(txn));
+                return Reply.Ok;
+            }
+        }
     }
 
     // EXEC is pipelined like a data command, but takes its work from the connection rather than from its arguments.
@@ -109,11 +128,14 @@ internal static class TransactionCommands
 
             // The session is charged for the watched keys only until the client's next request is read.
             var watchesMany = watchedKeys?.Count > RedisConnection.MaxKeysPerYield;
+
+            // A WATCH among the commands in flight has yet to capture its keys.
+            var followsWatch = watchedKeys is not null && connection.Replies.HasSubmitted;
             if (multi.HasConnectionCommands
                 || multi.MayLeaveDatabase(connection.Database)
                 || (hasState && multi.HasScripts)
                 || watchesMany
-                || (queued.IsExpensive && !isWrite))
+                || (queued.IsExpensive && (!isWrite || followsWatch)))
             {
                 await connection.ExecuteInOrderAsync(RunAloneAsync, request);
             }
@@ -134,7 +156,8 @@ internal static class TransactionCommands
                 Execute,
                 request: default,
                 bytes,
-                queued.IsExpensive)
+                queued.IsExpensive,
+                runsInOrder: followsWatch)
             {
                 RequestMemoryBytes = queued.HeldBytes,
             };

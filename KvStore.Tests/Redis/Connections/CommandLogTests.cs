@@ -1,3 +1,5 @@
+using System.Text.RegularExpressions;
+
 namespace KvStore.Tests.Redis;
 
 /// <summary>Valkey's <c>COMMANDLOG</c>.</summary>
@@ -33,6 +35,20 @@ public sealed class CommandLogTests(ProxiedCluster cluster) : IClassFixture<Prox
         await using var single =
             await TestCluster.StartAsync(new() { Size = 1, Settings = new() { ["ALLOW_FLUSH"] = "true" } });
         await ReplyTable.AssertRepliesAsync(single.GetRedisPort("leader"), subject, table);
+    }
+
+    [Fact]
+    public async Task The_slow_log_has_one_entry_with_the_whole_time_of_a_command_that_ran_on_another_thread()
+    {
+        await using var single =
+            await TestCluster.StartAsync(new() { Size = 1, Settings = new() { ["COMMAND_TIMEOUT_MS"] = "1000" } });
+        using var client = await RedisClient.ConnectAsync(single.GetRedisPort("leader"));
+        await client.ExecuteAsync("CONFIG SET slowlog-log-slower-than 0");
+
+        Assert.Contains("time limit of 1 s", await client.ExecuteAsync("EVAL \"while true do end\" 0"));
+
+        var entry = Assert.Single(Regex.Matches(await client.ExecuteAsync("SLOWLOG GET"), @":(\d+) \*3 \$4 EVAL"));
+        Assert.InRange(long.Parse(entry.Groups[1].Value, CultureInfo.InvariantCulture), 1_000_000, long.MaxValue);
     }
 
     [Theory]

@@ -133,7 +133,7 @@ public enum InjectedBug
         [[if (BUG && admission.IsLogFull && command.IsReadOnly && _postponed is null)
         {
             _postponed = command;
-            continue;
+            return 0;
         }
 
         if (BUG && !admission.IsLogFull && _postponed?.Pipeline is { } waiting && waiting == command.Pipeline)

@@ -144,6 +144,12 @@ internal static class WorkloadCatalog
         Update("hset", "HSET", HashData, request =>
             request.WriteCommand("HSET", 3)
                 .RandomName("hash", Hashes).RandomName("field", HashFields).RandomValue(ElementBytes)),
+        Update("incr-pipeline", "INCR, pipelines of 16", data: null, request =>
+            request.WriteCommand("INCR", 1).RandomName("counter", FewKeys)) with { PipelineDepth = PipelineDepth },
+        Update("hincrby", "HINCRBY", data: null, request =>
+            request.WriteCommand("HINCRBY", 3).RandomName("totals", Hashes).RandomName("field", HashFields).Number(1)),
+        Update("sadd", "SADD", data: null, request =>
+            request.WriteCommand("SADD", 2).RandomName("tags", Hashes).RandomName("tag", int.MaxValue)),
         Update("lpush", "LPUSH, one key", data: null, request =>
             request.WriteCommand("LPUSH", 2).Text("queue").RandomValue(ElementBytes)),
         Update("xadd", "XADD, one key", data: null, request => AddEntry(request, "events")),

@@ -21,6 +21,7 @@ internal sealed class CallRecorder(RedisConnection connection)
     private bool _isCurrentRecorded;
     private bool _isCurrentMonitored;
     private bool _isCurrentUntimed;
+    private bool _isCurrentSubmitted;
 
     /// <summary>The current or most recent command; null if that request was rejected before it could start.</summary>
     public Command? Current
@@ -34,14 +35,12 @@ internal sealed class CallRecorder(RedisConnection connection)
             _isCurrentRecorded = false;
             _isCurrentMonitored = false;
             _isCurrentUntimed = false;
+            _isCurrentSubmitted = false;
         }
     }
 
     /// <summary>The subcommand of <see cref="Current"/>; null if it has none, or was queued.</summary>
     public Subcommand? Subcommand { get; set; }
-
-    /// <summary><see cref="Current"/> on its way through the loop, where it may yet run; otherwise null.</summary>
-    public SubmittedCommand? Submitted { private get; set; }
 
     /// <summary>The timestamp from which the current command is timed.</summary>
     public long StartedAt { get; private set; } = connection.ConnectedAt;
@@ -63,6 +62,9 @@ internal sealed class CallRecorder(RedisConnection connection)
 
     /// <summary>Leaves the current command untimed, because it waits for other nodes.</summary>
     public void SkipTiming() => _isCurrentUntimed = true;
+
+    /// <summary>Leaves the slow log to <see cref="RecordLateReply"/>, because the command may yet run.</summary>
+    public void OnSubmitted() => _isCurrentSubmitted = true;
 
     /// <summary>Adds the key lookups of the current command to the batch.</summary>
     public void RecordLookups((int Hits, int Misses) lookups)
@@ -145,9 +147,6 @@ internal sealed class CallRecorder(RedisConnection connection)
         var microseconds = ticks * _microsecondsPerTick;
         int? bucket = isTimed ? LatencyHistogram.GetBucket((long)microseconds) : null;
         StartedAt = now;
-        var submitted = Submitted;
-        submitted?.CallTime = TimeSpan.FromMicroseconds(microseconds);
-        Submitted = null; // An idle connection must not keep its last request alive.
         if (_replyBytes >= _server.LargeReplyLog.Threshold && !command.Has(CommandFlags.SkipMonitor))
         {
             Log(_server.LargeReplyLog, request, _replyBytes);
@@ -177,7 +176,11 @@ internal sealed class CallRecorder(RedisConnection connection)
             return;
         }
 
-        if (submitted is null && microseconds > _server.SlowLog.Threshold)
+        if (_isCurrentSubmitted)
+        {
+            connection.Replies.LastSubmitted?.CallTime = TimeSpan.FromMicroseconds(microseconds);
+        }
+        else if (microseconds > _server.SlowLog.Threshold)
         {
             Log(_server.SlowLog, request, (long)microseconds);
         }

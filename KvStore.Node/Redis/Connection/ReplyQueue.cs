@@ -47,7 +47,6 @@ internal sealed class ReplyQueue(
     private readonly Queue<PendingReply> _pending = new();
     private RelayedSession? _relay;
     private Task? _awaitedCompletion;
-    private SubmittedCommand? _lastSubmitted;
     private long _pendingBytes;
     private long _heldBytes;
     private MemoryCharge _charge = new(account, MemoryUse.Commands);
@@ -66,6 +65,9 @@ internal sealed class ReplyQueue(
     /// <summary>Keeps the client's submitted commands in order on the replication loop.</summary>
     public CommandPipeline Pipeline { get; } = new();
 
+    /// <summary>The newest command that is in flight; null if there is none.</summary>
+    public SubmittedCommand? LastSubmitted { get; private set; }
+
     /// <summary>Whether a command is in flight, or a reply is queued behind one.</summary>
     public bool HasPending => _pending.Count > 0;
 
@@ -79,7 +81,7 @@ internal sealed class ReplyQueue(
     public bool IsFull => _pending.Count > 0
         && ((Exceeds(factor: 1) && Exceeds(WindowFactor))
             || account.MustWait(_heldBytes + Volatile.Read(ref _executedReplyBytes))
-            || _lastSubmitted?.IsLongRunning == true);
+            || LastSubmitted?.IsLongRunning == true);
 
     /// <summary>Whether the oldest pending reply can be written.</summary>
     public bool HasReady => _pending.Count > 0 && OldestCompletion.IsCompleted;
@@ -158,9 +160,9 @@ internal sealed class ReplyQueue(
     /// <returns>A task that completes when the client's next command may start.</returns>
     public ValueTask SubmitAsync(SubmittedCommand command)
     {
-        _lastSubmitted = command;
+        LastSubmitted = command;
         _submittedCount++;
-        calls.Submitted = command;
+        calls.OnSubmitted();
         Add(command);
         return new ValueTask(command.SubmitAsync());
     }
@@ -175,9 +177,9 @@ internal sealed class ReplyQueue(
         _heldBytes -= oldest.HeldBytes;
         UpdateCharge();
         _submittedCount -= command is SubmittedCommand ? 1 : 0;
-        if (command == _lastSubmitted)
+        if (command == LastSubmitted)
         {
-            _lastSubmitted = null; // An idle connection must not keep its last request and reply alive.
+            LastSubmitted = null; // An idle connection must not keep its last request and reply alive.
         }
 
         try

@@ -49,6 +49,9 @@ internal sealed class FailoverWarmUp
         // The first session checks a password, which loads the system's cryptographic library.
         _ = new User(User.DefaultName, ByteString.Empty).AcceptsPassword([]);
 
+        // A new leader's first command is slow enough for the slow log, and its client would wait for the serializer.
+        PeerQueries.WarmUp(new CommandLogEntry(default, "", 0, 0, 0, 0, [[]], "", "", ProxyEndpoint.Primary));
+
         var cluster = new FailoverWarmUp();
         var (first, firstResult) = cluster.WriteAfter(steps: 5);
         first.Post(static replica => replica.Resign());

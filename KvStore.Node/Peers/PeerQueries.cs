@@ -39,6 +39,13 @@ internal sealed partial class PeerQueries(
     /// <summary>Whether a member was last seen with a release that answers no questions.</summary>
     public bool HasOlderPeer => peers.Members.Any(peer => peer.Format is > 0 and < FormatVersions.PeerQueries);
 
+    /// <summary>Runs the code that sends and receives a notice with such a content, so that it is compiled.</summary>
+    public static void WarmUp<TContent>(TContent content)
+    {
+        var message = CreateMessage(new Header(Name: "", Id: null), Encode(content));
+        _ = (Decode<Header>(message.Channel), Decode<TContent>(message.Body));
+    }
+
     /// <summary>Sets how this node answers a question. The function must not block.</summary>
     public void Handle<TRequest, TAnswer>(PeerQuery<TRequest, TAnswer> query, Func<TRequest, Task<TAnswer>> answer)
     {

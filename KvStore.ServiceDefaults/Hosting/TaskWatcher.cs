@@ -25,7 +25,9 @@ public sealed class TaskWatcher(IHostApplicationLifetime lifetime) : BackgroundS
     /// <inheritdoc/>
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        var failed = await _failed.Task.WaitAsync(stoppingToken);
+        // A host whose start has failed is disposed without stopping, and would report a cancellation as a failure.
+        using var stopping = stoppingToken.Register(() => _failed.TrySetResult(Task.CompletedTask));
+        var failed = await _failed.Task;
         await failed;
     }
 }

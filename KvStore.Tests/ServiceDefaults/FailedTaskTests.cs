@@ -3,6 +3,8 @@ using KvStore.Client;
 using KvStore.Node;
 using KvStore.Proxy;
 using KvStore.ServiceDefaults;
+using Microsoft.Extensions.Hosting.Internal;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace KvStore.Tests.ServiceDefaults;
 
@@ -25,6 +27,21 @@ public sealed class FailedTaskTests
 
         await AssertFailsAsync(() => NodeHost.RunAsync(args, new BrokenClock(task), stopping.Token), stopping.Cancel);
     }
+
+    // The attempt is repeated if the service is disposed before its thread has started it.
+    [Fact]
+    public Task A_host_that_is_disposed_without_stopping_reports_no_failed_task() => Eventually.IsTrueAsync(
+        "the service to end without an exception",
+        async () =>
+        {
+            var watcher = new TaskWatcher(new ApplicationLifetime(NullLogger<ApplicationLifetime>.Instance));
+            await watcher.StartAsync(CancellationToken.None);
+            await Task.Delay(TimeSpan.FromMilliseconds(10));
+
+            watcher.Dispose();
+
+            return await Record.ExceptionAsync(() => watcher.ExecuteTask!) is null;
+        });
 
     [Fact]
     public async Task A_proxy_exits_with_an_error()

@@ -1,4 +1,6 @@
 using KvStore.Node.Redis;
+using KvStore.Storage;
+using KvStore.Tests.Simulation;
 
 namespace KvStore.Tests.Redis;
 
@@ -46,6 +48,30 @@ public sealed class WatchedKeyTests : IDisposable
 
         _store.SweepExpired();
         Assert.True(HasChanged(watched));
+    }
+
+    [Fact]
+    public void A_creation_that_was_truncated_before_the_watch_is_not_a_change()
+    {
+        using var store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", new Random(1));
+        var write = Begin();
+        write.Put("k"u8.ToArray(), "v"u8.ToArray());
+        write.CreateEntry();
+        write.Entry!.SetPosition(term: 1, index: 1);
+        store.State.Add(write.Entry);
+        store.State.Truncate(lastIndex: 0);
+
+        var watched = new WatchedKey(new(Database: 0, "k"u8.ToArray()));
+        watched.Capture(Begin());
+
+        Assert.False(watched.HasChanged(Begin()));
+
+        Transaction Begin()
+        {
+            var txn = new Transaction(store.State.LogTail);
+            txn.Begin(nowMs: 1);
+            return txn;
+        }
     }
 
     private WatchedKey Watch()

@@ -66,6 +66,15 @@ internal sealed class KeyChangeTracker(long cacheBytes)
     /// <summary>Records that the newest entry may create a key.</summary>
     public void OnCreated(int hash, long index) => Volatile.Write(ref GetStripe(_creationIndexes, hash), index);
 
+    /// <summary>Forgets the entries after an index, because the log no longer has them.</summary>
+    public void ForgetCreationsAfter(long index)
+    {
+        foreach (ref var created in _creationIndexes.AsSpan())
+        {
+            created = Math.Min(created, index);
+        }
+    }
+
     /// <summary>Returns whether a deletion of all keys has started after a sequence number.</summary>
     public bool HasFlushed(long since) => Volatile.Read(ref _flushSequence) > since;
 

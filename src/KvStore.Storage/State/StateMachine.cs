@@ -812,6 +812,7 @@ public sealed class StateMachine
     {
         var previous = _cache;
         Changes.BeginChangeAll(includesReserved: changesData);
+        Changes.ForgetCreationsAfter(LastIndex);
         _cache = _writer.Cache;
         previous.IsRetired = true;
         Changes.EndChange();

@@ -55,6 +55,7 @@ internal static class TransactionCommands
             }
 
             // The keys are captured right after the client's earlier writes, without waiting for those to commit.
+            // If the command is refused, they stay uncaptured, and the next EXEC aborts.
             AddKeys();
             var copy = request.Copy();
             return connection.SubmitAsync(new SubmittedCommand(

@@ -177,15 +177,8 @@ internal sealed class CommandScheduler(
             }
         }
 
-        if (_nextExclusive.TryDequeue(out var next))
-        {
-            Exclusive = next;
-            ExclusiveDeadline = clock.Elapsed + exclusiveTimeout;
-            Start(next);
-            return null;
-        }
-
-        while (!turns.IsOverdue && DequeueOldest() is { } command)
+        // So do those that have left the queue, or a chain of exclusive executions could starve them.
+        while (!turns.IsOverdue && DequeueOldest(includesQueue: _nextExclusive.Count == 0) is { } command)
         {
             if (!turns.TryYield(command))
             {
@@ -195,13 +188,20 @@ internal sealed class CommandScheduler(
             Suspend(command, WaitReason.BulkLoad);
         }
 
-        var yielded = turns.Dequeue();
-        if (yielded is not null)
+        if (turns.Dequeue() is { } yielded)
         {
             waits.OnReleased(yielded);
+            return yielded;
         }
 
-        return yielded;
+        if (_nextExclusive.TryDequeue(out var next))
+        {
+            Exclusive = next;
+            ExclusiveDeadline = clock.Elapsed + exclusiveTimeout;
+            Start(next);
+        }
+
+        return null;
     }
 
     /// <summary>Executes a command on a worker thread, after which <see cref="Dequeue"/> returns it again.</summary>
@@ -330,14 +330,14 @@ internal sealed class CommandScheduler(
         EndExclusive();
     }
 
-    private PendingCommand? DequeueOldest()
+    private PendingCommand? DequeueOldest(bool includesQueue)
     {
         if (_resumed.TryDequeue(out var resumed))
         {
             return resumed;
         }
 
-        while (commands.Dequeue() is { } command)
+        while (includesQueue && commands.Dequeue() is { } command)
         {
             if (!TryPark(command))
             {

@@ -254,34 +254,53 @@ public sealed class CommandExecutorTests : IDisposable
             _queue, _executor, _runner, new(_clock), new(TimeProvider.System), _clock, _threads, TimeSpan.FromHours(1));
         var nextExclusive = await SubmitAsync("next exclusive");
         var exclusive = await SubmitAsync("exclusive");
-        Assert.Same(nextExclusive, Dequeue());
-        Assert.Same(exclusive, Dequeue());
-        OffloadExclusively(exclusive);
-        OffloadExclusively(nextExclusive);
-        Assert.Null(Dequeue());
+        Assert.Same(nextExclusive, Dequeue(scheduler));
+        Assert.Same(exclusive, Dequeue(scheduler));
+        OffloadExclusively(scheduler, exclusive);
+        OffloadExclusively(scheduler, nextExclusive);
+        Assert.Null(Dequeue(scheduler));
         var held = await SubmitAsync("held");
-        Assert.Same(exclusive, Dequeue());
+        Assert.Same(exclusive, Dequeue(scheduler));
         var later = await SubmitAsync("later");
         var change = new PendingCommand([], arrivedAt: 1) { UpdateSettings = settings => settings };
         await _executor.SubmitAsync(change);
 
         Assert.Null(scheduler.Dequeue(allowWaiting: true, allowBlocked: true, allowSettingsChange: false));
-        Assert.Same(change, Dequeue());
-        Assert.Same(held, Dequeue());
-        Assert.Null(Dequeue());
-        Assert.Same(nextExclusive, Dequeue());
-        Assert.Same(later, Dequeue());
+        Assert.Same(change, Dequeue(scheduler));
+        Assert.Same(held, Dequeue(scheduler));
+        Assert.Null(Dequeue(scheduler));
+        Assert.Same(nextExclusive, Dequeue(scheduler));
+        Assert.Same(later, Dequeue(scheduler));
+    }
 
-        void OffloadExclusively(PendingCommand command)
-        {
-            command.Interrupt(Interruption.OverBudget);
-            command.Interrupt(Interruption.Conflict);
-            command.Interrupt(Interruption.Conflict);
-            scheduler.Offload(command, term: 1);
-        }
+    [Fact]
+    public async Task A_connection_that_has_yielded_gets_a_turn_before_the_next_exclusive_execution()
+    {
+        var turns = new PipelineTurns(_clock);
+        var scheduler = new CommandScheduler(
+            _queue, _executor, _runner, turns, new(TimeProvider.System), _clock, _threads, TimeSpan.FromHours(1));
+        var yielded = new PendingCommand([], arrivedAt: 1) { Execute = _ => { }, Pipeline = new CommandPipeline() };
+        turns.Charge(yielded, PipelineTurns.Turn);
+        await _executor.SubmitAsync(yielded);
+        var exclusive = await SubmitAsync("exclusive");
+        Assert.Same(exclusive, Dequeue(scheduler));
+        OffloadExclusively(scheduler, exclusive);
+        turns.EndIteration();
 
-        PendingCommand? Dequeue() =>
-            scheduler.Dequeue(allowWaiting: true, allowBlocked: true, allowSettingsChange: true);
+        Assert.Same(yielded, Dequeue(scheduler));
+        Assert.Null(Dequeue(scheduler));
+        Assert.Same(exclusive, scheduler.Exclusive);
+    }
+
+    private static PendingCommand? Dequeue(CommandScheduler scheduler) =>
+        scheduler.Dequeue(allowWaiting: true, allowBlocked: true, allowSettingsChange: true);
+
+    private static void OffloadExclusively(CommandScheduler scheduler, PendingCommand command)
+    {
+        command.Interrupt(Interruption.OverBudget);
+        command.Interrupt(Interruption.Conflict);
+        command.Interrupt(Interruption.Conflict);
+        scheduler.Offload(command, term: 1);
     }
 
     private async Task<PendingCommand> SubmitAsync(string key, long requestBytes = 0)

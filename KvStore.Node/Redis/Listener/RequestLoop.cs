@@ -9,7 +9,9 @@ using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Node.Redis;
 
-/// <summary>Reads one client's requests and dispatches them.</summary>
+/// <summary>
+/// Reads one client's requests, holds each while it must wait, and passes it to the <see cref="RequestStages"/>.
+/// </summary>
 /// <remarks>
 /// A client's writes are submitted to the replication loop in order, without waiting for one another, and the replies
 /// are sent in the same order. An idle connection waits in one place, the read from its input; a completed command, a
@@ -17,12 +19,6 @@ namespace KvStore.Node.Redis;
 /// </remarks>
 internal sealed class RequestLoop(RedisConnection connection, ConnectionContext transport, RelayHandover handover)
 {
-    // Without these limits, an unauthenticated client could keep a thread busy and pile up replies that it never reads.
-    private const int MaxUnauthenticatedBytes = Admission.MaxRedisBytesBeforeLogin;
-    private const int MaxUnauthenticatedRequests = 256;
-    private const string TooManyRequests =
-        "NOAUTH Too many requests without a login. Connect again, and send AUTH first.";
-
     // A turn ends at either limit. Lower ones shorten the wait of the thread's other clients, but cost a long pipeline
     // more system calls. The count also covers rejected requests, which are not timed.
     private const int MaxRequestsPerTurn = 256;
@@ -36,12 +32,10 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     private readonly ClientOutput _output = connection.Output;
     private readonly CallRecorder _calls = connection.Calls;
     private readonly ClientMemory _memory = connection.Memory;
+    private readonly RequestStages _stages = new(connection);
 
-    private RelayAttachment? _relay; // Null if the client is connected directly.
-    private Func<Command, Arguments, string?>? _route; // Null without shards.
     private long _consumedBytes;
     private long _requestEnd; // The offset in the input at which the latest request ended.
-    private (int Requests, long Bytes) _unauthenticated;
     private long _threadPoolRequestCount;
     private long _turnEndsAt; // A timestamp, like CallRecorder.StartedAt.
     private bool _isInputComplete; // The client has closed its side, and the current batch is the rest of its input.
@@ -50,6 +44,8 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
     /// <summary>Whether the client has asked to use the connection as a <see cref="Tunnel"/>.</summary>
     public bool BecomesTunnel { get; private set; }
+
+    private RelayAttachment? Relay => _stages.Relay;
 
     private bool AcceptsRequests => !connection.IsClosing && !connection.IsKilled;
 
@@ -64,12 +60,6 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     /// <exception cref="IOException">The client has disconnected.</exception>
     public async Task RunAsync()
     {
-        if (connection.Routing is { } routing)
-        {
-            var wasAccepted = () => _relay?.RepeatsAcceptedRequest == true;
-            _route = (command, request) => routing.Route(command, request, wasAccepted);
-        }
-
         var isSessionOver = false;
         try
         {
@@ -80,7 +70,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             // The proxy sends the unanswered requests to the next leader.
         }
 
-        if (_relay is { } relay)
+        if (Relay is { } relay)
         {
             await WaitForScriptsAsync();
             await relay.EndAsync(disconnectsClient: isSessionOver || connection.IsKilled);
@@ -152,7 +142,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                     break;
                 }
 
-                if (_relay is not null && (_relay.MustDetach || _relay.MustMoveFor(request)))
+                if (Relay is not null && (Relay.MustDetach || Relay.MustMoveFor(request)))
                 {
                     await _output.DrainAsync(drainAll: true);
                     throw new LeadershipLostException();
@@ -164,21 +154,20 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                     await Task.Yield();
                 }
 
-                BeginRequest(request, _requestEnd - requestStart);
                 try
                 {
-                    await DispatchAsync(request, readError);
+                    await _stages.RunAsync(request, _requestEnd - requestStart, readError);
                 }
                 catch (CommandException e)
                 {
-                    Reject(request, e.Message);
+                    _stages.Reject(request, e.Message);
                 }
                 catch (CorruptionException)
                 {
                     _replies.Add(Reply.Error(HandlerLimits.DamagedDataError));
                 }
 
-                FinishRequest(request);
+                _stages.Finish(request);
                 await ReleaseRequestAsync(_requestEnd - requestStart);
                 if (HasTooManyReplies)
                 {
@@ -230,7 +219,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             return ValueTask.CompletedTask;
         }
 
-        _relay?.ForgetReceivedReplies();
+        Relay?.ForgetReceivedReplies();
         BeginTurn();
         _server.Statistics.Add(Counter.Reads);
         return connection.IsUnauthenticated ? WaitForAdmissionAsync(batch) : ValueTask.CompletedTask;
@@ -245,15 +234,9 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     private bool IsTurnOver(int requestCount) =>
         _calls.StartedAt > _turnEndsAt || (requestCount + 1) % MaxRequestsPerTurn == 0;
 
-    private void BeginRequest(Arguments request, long requestBytes)
-    {
-        _unauthenticated.Bytes += requestBytes;
-        connection.Relay?.BeginRequest(request, requestBytes);
-    }
-
     private ValueTask ReleaseRequestAsync(long requestBytes)
     {
-        _relay?.OnRequest(requestBytes);
+        Relay?.OnRequest(requestBytes);
         return _memory.MustUpdateCharge ? _memory.UpdateChargeAsync() : ValueTask.CompletedTask;
     }
 
@@ -281,12 +264,11 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             _calls.Current = null;
             _replies.Add(connection.CloseAfter(Reply.Error($"ERR Protocol error: {error}")));
         }
-        else if (HasSentTooMuchBeforeLogin(_consumedBytes + batchBytes))
+        else if (AcceptsRequests && _stages.LoginLimits.IsExceededBy(_consumedBytes + batchBytes - _requestEnd))
         {
             _calls.Current = null;
             var unavailable = connection.HasSession ? null : connection.TryStartSession();
-            var refusal = unavailable ?? connection.Session.DescribeMissingLogin(TooManyRequests);
-            _replies.Add(connection.CloseAfter(Reply.Error(refusal)));
+            _replies.Add(connection.CloseAfter(Reply.Error(unavailable ?? _stages.LoginLimits.DescribeExcess())));
         }
     }
 
@@ -312,12 +294,6 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         BeginTurn(); // The wait is not part of the first request's time.
     }
 
-    // The request reader skips empty lines and arrays, so input can arrive without ever becoming a request.
-    private bool HasSentTooMuchBeforeLogin(long receivedBytes) =>
-        connection.IsUnauthenticated
-        && AcceptsRequests
-        && _unauthenticated.Bytes + receivedBytes - _requestEnd > MaxUnauthenticatedBytes;
-
     private bool TryReadRequest(long batchBytes, ref ReadOnlySequence<byte> unread, out Arguments request)
     {
         _requestReader.IsUnauthenticated = connection.IsUnauthenticated;
@@ -341,7 +317,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             connection.Multi?.OnRejected();
             _replies.Add(Reply.Error(rejection));
             _replies.EndCommand();
-            _relay?.OnRequest(_consumedBytes - _requestEnd);
+            Relay?.OnRequest(_consumedBytes - _requestEnd);
             _requestEnd = _consumedBytes;
             await _memory.UpdateChargeAsync();
         }
@@ -366,11 +342,11 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     {
         if (transport is TunnelStream stream && RelayHandshake.IsHandshake(request))
         {
-            _relay = RelayAttachment.TryAccept(connection, stream, request, handover);
-            if (_relay is not null)
+            _stages.Relay = RelayAttachment.TryAccept(connection, stream, request, handover);
+            if (Relay is not null)
             {
-                await _relay.RecoverAsync();
-                _relay.OnRequest(bytes: 0);
+                await Relay.RecoverAsync();
+                Relay.OnRequest(bytes: 0);
             }
 
             return true;
@@ -433,145 +409,4 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
         || (_memory.HasLargeSession && _server.Commands.Find(request[0].Span) is not DataCommand)
         || (Thread.CurrentThread.IsThreadPoolThread
             && ++_threadPoolRequestCount % RedisConnection.MaxKeysPerYield == 0);
-
-    private ValueTask DispatchAsync(Arguments request, string? readError)
-    {
-        _calls.Current = null; // A rejected request does not count as a call.
-        if (_relay?.TryAnswerFromReceipt(request) is { } answering)
-        {
-            return new ValueTask(answering);
-        }
-
-        var isOverLimit =
-            _unauthenticated is { Requests: >= MaxUnauthenticatedRequests } or { Bytes: > MaxUnauthenticatedBytes }
-            && connection.IsUnauthenticated;
-        connection.IsClosing |= isOverLimit;
-        var unavailable = connection.HasSession ? readError : connection.TryStartSession();
-        if (unavailable is not null || isOverLimit)
-        {
-            Reject(request, unavailable ?? connection.Session.DescribeMissingLogin(TooManyRequests));
-            return ValueTask.CompletedTask;
-        }
-
-        connection.Session.BeginRequest();
-        if (_relay?.TryHandleInternalCommand(request) == true)
-        {
-            return ValueTask.CompletedTask;
-        }
-
-        if (connection.Multi is { } multi)
-        {
-            var found = _server.Commands.Find(request[0].Span);
-            if (found is null || !found.Has(CommandFlags.NeverQueued))
-            {
-                if (MultiTransaction.CheckAndQueue(multi, request, connection, _route) is { } refusal)
-                {
-                    Reject(request, refusal);
-                    return ValueTask.CompletedTask;
-                }
-
-                _replies.Add(Reply.Status("QUEUED"));
-                _calls.Current = found;
-                return ValueTask.CompletedTask;
-            }
-        }
-        else
-        {
-            _memory.OnExecuting();
-        }
-
-        if (!CommandDispatcher.TryResolve(_server.Commands, request, out var command, out var error))
-        {
-            Reject(request, error);
-            return ValueTask.CompletedTask;
-        }
-
-        if (connection.Session.CheckPermission(command, request, AclContext.TopLevel) is { } denial)
-        {
-            Reject(request, denial);
-            return ValueTask.CompletedTask;
-        }
-
-        if (!connection.Ticket.IsAdmitted && !command.Has(CommandFlags.NoAuth))
-        {
-            connection.Admit(connection.Session.User!); // It needs no password, but had no room when it connected.
-        }
-
-        command.ValidateArguments(request);
-        if (connection.IsInSubscribedMode && !command.Has(CommandFlags.AllowedWhileSubscribed))
-        {
-            Reject(
-                request,
-                $"ERR Can't execute '{command.Name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET "
-                + "are allowed in this context");
-            return ValueTask.CompletedTask;
-        }
-
-        if (connection.IsMonitor && (command.IsWrite || command.Has(CommandFlags.ReadOnly)))
-        {
-            Reject(request, "ERR A client in MONITOR mode can't interact with the keyspace. Send RESET first.");
-            return ValueTask.CompletedTask;
-        }
-
-        if (_route?.Invoke(command, request) is { } redirection)
-        {
-            Reject(request, redirection);
-            return ValueTask.CompletedTask;
-        }
-
-        if (connection.IsReader && command.NeedsLeader(request))
-        {
-            Reject(request, connection.Reads.ReadOnlyError!);
-            return ValueTask.CompletedTask;
-        }
-
-        _calls.Current = command;
-        _calls.Subcommand = command.FindSubcommand(request);
-        return CommandDispatcher.ExecuteAsync(command, connection, request);
-    }
-
-    // An exception costs as much as many short requests, so the errors that any client can get are not thrown.
-    private void Reject(Arguments request, string error)
-    {
-        // The reader has already left the node of the client that was to keep getting its invalidations.
-        connection.IsClosing |=
-            connection.Relay is { HasReplacedRedirect: true } && RelayReader.FindRedirectId(request) is not null;
-        _calls.RecordIfRejected(request);
-        var reply = Reply.Error(error);
-        _replies.Add(_calls.Current is null ? MultiTransaction.OnRejected(connection, request, reply) : reply);
-    }
-
-    private void FinishRequest(Arguments request)
-    {
-        _calls.RecordCall(request);
-        _replies.EndCommand();
-        connection.UnsharedScripts?.Send();
-
-        // The CLIENT CACHING flag applies to one command or transaction. The command is looked up again because
-        // there is no current call for a rejected command, and a rejected CLIENT also keeps the flag.
-        if (connection.Tracking?.CachesNextCommand is not null && connection.Multi is null
-            && _server.Commands.Find(request[0].Span)?.Has(CommandFlags.PrecedesCommand) != true)
-        {
-            connection.Tracking.CachesNextCommand = null;
-        }
-
-        if (connection is { TraceParent: not null, Multi: null } && _calls.Current is not TraceParentCommand)
-        {
-            connection.TraceParent = null;
-        }
-
-        if (connection.SyncOptions != SyncOptions.None && _calls.Current != ExportCommands.ReplConf)
-        {
-            connection.SyncOptions = SyncOptions.None;
-        }
-
-        if (!connection.IsUnauthenticated)
-        {
-            _unauthenticated = default;
-            return;
-        }
-
-        // A client may keep asking a node that is not ready for its login.
-        _unauthenticated.Requests += connection.HasSession && !_server.Node.CatchUp.IsCatchingUp ? 1 : 0;
-    }
 }

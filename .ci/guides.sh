@@ -131,7 +131,7 @@ follow_cache_guide() {
 }
 
 follow_test_guide() {
-  local page=how-to/test-with-aspire.md heading
+  local page=tutorials/aspire.md heading
   run_block "$application" 'Create a test project' || return
   for heading in 'Start the application' 'Reset the store between tests' 'Test a failover'; do
     { block 'Create a test project' 2 && block "$heading"; } >"$application/Shop.Tests/${heading// /}.cs"
@@ -149,7 +149,7 @@ leader_container() { docker inspect --format "$1" "$(compose ps --all --quiet kv
 leader_has_restarted() { [[ $(leader_container '{{.RestartCount}} {{.State.Health.Status}}') == '1 healthy' ]]; }
 
 follow_shipping_guide() {
-  local page=how-to/ship-an-application.md shop=http://localhost:8080 deploy=$application/deploy before
+  local page=tutorials/aspire.md shop=http://localhost:8080 deploy=$application/deploy before
   add_to_app_host "$(block 'Make the shop reachable')"
   run_block "$application" Publish || return
   run_block "$deploy" 'Start the containers' || return

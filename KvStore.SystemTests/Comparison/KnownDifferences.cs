@@ -4,7 +4,7 @@ using KvStore.Storage;
 namespace KvStore.SystemTests.Comparison;
 
 /// <summary>
-/// The intended differences from Redis, which <c>redis-differences.md</c> lists and the comparison ignores.
+/// The intended differences from Redis, which <c>commands.md</c> lists and the comparison ignores.
 /// </summary>
 internal static class KnownDifferences
 {

@@ -2,7 +2,7 @@ namespace KvStore.SystemTests.Suite;
 
 /// <summary>
 /// The <c>suite</c> command: runs Redis's own tests against a cluster, compares the failures with
-/// <c>expected-failures.txt</c>, and prints the table for <c>docs/reference/redis-clients.md</c>.
+/// <c>expected-failures.txt</c>, and prints the totals for <c>docs/reference/commands.md</c>.
 /// </summary>
 internal static class SuiteCommand
 {

@@ -71,7 +71,7 @@ internal sealed class FailoverWarmUp
             Execute = txn => txn.SetString(key, key, expiresAtMs: 0),
             RequiresCommit = true,
         };
-        _ = leader.Executor.SubmitAsync(write);
+        leader.Commands.Submit(write);
         RunSteps(5);
         return (leader, write.Result);
     }

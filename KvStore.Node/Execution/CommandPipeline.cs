@@ -20,6 +20,9 @@ internal sealed class CommandPipeline
     /// <summary>The latest wait for space that has timed out, with the monotonic time of that.</summary>
     public (WaitReason Reason, TimeSpan At) LastTimeout { get; set; }
 
+    /// <summary>The key hashes of the last command to leave for the disk, and of those that have run ahead.</summary>
+    public HashSet<int> KeysAhead => field ??= [];
+
     /// <summary>The later commands that have left the queue and wait for <see cref="Current"/>, oldest first.</summary>
     public Queue<PendingCommand> Waiting { get; } = new();
 }

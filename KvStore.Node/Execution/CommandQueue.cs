@@ -11,14 +11,21 @@ namespace KvStore.Node.Execution;
 /// <remarks>Members must be called on the replication loop unless they are documented as thread-safe.</remarks>
 /// <param name="logTail">The view in which blocked commands check their keys.</param>
 internal sealed class CommandQueue(
-    RaftLimits limits, KeySource logTail, ClusterTime clock, TimeProvider time, INodeThreads threads)
+    RaftLimits limits,
+    KeySource logTail,
+    BackgroundPacer pacer,
+    ClusterTime clock,
+    TimeProvider time,
+    INodeThreads threads)
 {
-    private const int MaxQueuedBytes = 64 << 20;
+    /// <summary>The size of the queued requests above which further writes are rejected.</summary>
+    public const int MaxQueuedBytes = 64 << 20;
 
     private static readonly TimeSpan DrainPollInterval = TimeSpan.FromMilliseconds(10);
 
     private readonly ConcurrentQueue<PendingCommand> _queue = new();
     private readonly ConcurrentQueue<PendingCommand> _settingsChanges = new();
+    private readonly Queue<PendingCommand> _prefetched = new(); // These have left _queue, and still count as queued.
     private readonly GroupCommit _groupCommit = new();
     private List<PendingCommand> _completed = [];
     private long _queuedBytes;
@@ -37,16 +44,6 @@ internal sealed class CommandQueue(
     /// <summary>The commands, such as <c>BLPOP</c>, that are waiting for a key to receive a value.</summary>
     public BlockedCommands Blocked { get; } = new(key => logTail.Read(logTail.Catalog.ToStoredKey(key).Span), time);
 
-    /// <summary>The first keys of the writes that are not sequenced yet. Thread-safe.</summary>
-    public ContendedKeys ContendedKeys { get; } = new(limits.MaxPendingEntries);
-
-    /// <summary>Whether a large write has its turn, so that further ones would have to wait. Thread-safe.</summary>
-    public bool HasLargeWrite
-    {
-        get => Volatile.Read(ref field);
-        set => Volatile.Write(ref field, value);
-    }
-
     /// <summary>Whether <see cref="DrainAsync"/> has been called, because the node is stopping. Thread-safe.</summary>
     public bool IsDraining
     {
@@ -54,52 +51,48 @@ internal sealed class CommandQueue(
         private set => Volatile.Write(ref field, value);
     }
 
-    /// <summary>Counts a new command as in flight until its result is published. Thread-safe.</summary>
-    public void OnSubmitted() => Interlocked.Increment(ref _unfinishedCount);
-
-    /// <summary>Queues a command, or rejects it if the queue is full. Thread-safe.</summary>
-    public void Enqueue(PendingCommand command)
+    /// <summary>
+    /// Queues a command behind the caller's earlier ones, or rejects it if the queue is full. Thread-safe.
+    /// </summary>
+    public void Submit(PendingCommand command)
     {
-        var isSettingsChange = command.UpdateSettings is not null;
-        var isFull = isSettingsChange
+        if (command is { HasClient: true, IsReadOnly: true })
+        {
+            pacer.OnRead();
+        }
+        else if (command.HasClient)
+        {
+            pacer.OnWrites(count: 1, bytes: 0); // The loop counts what it writes.
+        }
+
+        if (command.IsExpensive)
+        {
+            command.Interrupt(Interruption.OverBudget);
+        }
+
+        var isFull = command.UpdateSettings is not null
             ? _settingsChanges.Count >= limits.MaxPendingEntries
             : QueuedCount >= limits.MaxPendingEntries || Volatile.Read(ref _queuedBytes) > MaxQueuedBytes;
 
         // Writes must not starve a read. Each connection limits its own reads.
         if (isFull && !command.IsReadOnly)
         {
-            Reject(command, "The write queue is full.");
+            var result = new WriteResult.Rejected("The write queue is full.");
+            command.OnAnswered(result);
+            command.Complete(result);
+            command.PublishResult();
             return;
         }
 
-        if (HasLargeWrite && command.IsExecuted && command.Transaction!.Budget.WrittenBytes > Limits.LargeBytes)
-        {
-            command.DiscardExecution();
-        }
-
-        if (command.Wait.Reason != WaitReason.None)
-        {
-            command.ReleasedAt = time.GetTimestamp();
-        }
-
-        command.OnQueued();
-        Interlocked.Add(ref _queuedBytes, GetQueuedBytes(command));
-        (isSettingsChange ? _settingsChanges : _queue).Enqueue(command);
-        if (_groupCommit.ShouldWakeLoop(Interlocked.Increment(ref _queuedCount)))
-        {
-            threads.Wake();
-        }
+        Interlocked.Increment(ref _unfinishedCount);
+        Enqueue(command);
     }
 
-    /// <summary>Rejects a command that is not queued, and publishes the result on this thread. Thread-safe.</summary>
-    public void Reject(PendingCommand command, string reason)
+    /// <summary>Submits a command, and returns its <see cref="PendingCommand.Completion"/>. Thread-safe.</summary>
+    public Task<WriteResult> RunAsync(PendingCommand command)
     {
-        ContendedKeys.Remove(command);
-        Interlocked.Decrement(ref _unfinishedCount);
-        var result = new WriteResult.Rejected(reason);
-        command.OnAnswered(result);
-        command.Complete(result);
-        command.PublishResult();
+        Submit(command);
+        return command.Completion;
     }
 
     /// <summary>Waits until no command is in flight. Blocked commands do not count. Thread-safe.</summary>
@@ -121,10 +114,19 @@ internal sealed class CommandQueue(
         _groupCommit.GetDelay(QueuedCount, InFlightCount - offloadedCount, clock.Elapsed);
 
     /// <summary>Removes the oldest command that does not change the settings; null if there is none.</summary>
-    public PendingCommand? Dequeue() => Dequeue(_queue);
+    public PendingCommand? Dequeue()
+    {
+        if (_prefetched.Count == 0)
+        {
+            Prefetch();
+        }
+
+        return _prefetched.TryDequeue(out var command) ? OnDequeued(command) : null;
+    }
 
     /// <summary>Removes the oldest change of the settings; null if there is none.</summary>
-    public PendingCommand? DequeueSettingsChange() => Dequeue(_settingsChanges);
+    public PendingCommand? DequeueSettingsChange() =>
+        _settingsChanges.TryDequeue(out var command) ? OnDequeued(command) : null;
 
     /// <summary>Sets a command's result. The next <see cref="DispatchResults"/> publishes it.</summary>
     public void Complete(PendingCommand command, WriteResult result)
@@ -139,27 +141,49 @@ internal sealed class CommandQueue(
         if (_completed.Count > 0)
         {
             var batch = new CompletionBatch(_completed, count => Interlocked.Add(ref _unfinishedCount, -count));
-            _completed = [];
+            _completed = new(_completed.Count);
             threads.DispatchCompletions(batch);
         }
     }
 
     // One large write must not fill the queue for everyone. Large requests have a memory budget of their own.
-    private static long GetQueuedBytes(PendingCommand command)
+    // A read is counted by its connection, with a guess at its reply.
+    private static long GetQueuedBytes(PendingCommand command) =>
+        command.IsReadOnly ? 0 : Math.Min(command.RequestBytes, Limits.LargeBytes);
+
+    private void Enqueue(PendingCommand command)
     {
-        var bytes = command.IsExecuted ? command.Transaction!.Budget.WrittenBytes : command.RequestBytes;
-        return command.Mode.IsOnDedicatedThread ? Math.Min(bytes, Limits.LargeBytes) : bytes;
+        command.OnQueued();
+        Interlocked.Add(ref _queuedBytes, GetQueuedBytes(command));
+        (command.UpdateSettings is null ? _queue : _settingsChanges).Enqueue(command);
+        if (_groupCommit.ShouldWakeLoop(Interlocked.Increment(ref _queuedCount)))
+        {
+            threads.Wake();
+        }
     }
 
-    private PendingCommand? Dequeue(ConcurrentQueue<PendingCommand> queue)
+    // Looking up the keys of several commands together takes a fraction of the time of looking them up one by one.
+    private void Prefetch()
     {
-        if (queue.TryDequeue(out var command))
+        Span<int> hashes = stackalloc int[KeySource.MaxPrefetchCount];
+        var count = 0;
+        while (count < hashes.Length && _queue.TryDequeue(out var command))
         {
-            _groupCommit.CancelDelay();
-            Interlocked.Decrement(ref _queuedCount);
-            Interlocked.Add(ref _queuedBytes, -GetQueuedBytes(command));
+            _prefetched.Enqueue(command);
+            hashes[count++] = command.KeyHash;
         }
 
+        if (count > 1)
+        {
+            logTail.Prefetch(hashes[..count]);
+        }
+    }
+
+    private PendingCommand OnDequeued(PendingCommand command)
+    {
+        _groupCommit.CancelDelay();
+        Interlocked.Decrement(ref _queuedCount);
+        Interlocked.Add(ref _queuedBytes, -GetQueuedBytes(command));
         return command;
     }
 }

@@ -11,7 +11,9 @@ namespace KvStore.Node.Execution;
 /// <remarks>
 /// <para>
 /// The later commands of the same <see cref="CommandPipeline"/> wait until the offloaded command is <i>sequenced</i>:
-/// appended to the log, blocked, or given a result. Other clients continue.
+/// appended to the log, blocked, or given a result. Other clients continue. If it has left for the disk, the next
+/// commands probably will too, and each would cost an iteration. So they <i>run ahead</i> on the thread pool, and are
+/// validated when it is their turn.
 /// </para>
 /// <para>
 /// During an <i>exclusive</i> execution, all commands wait, so that no write can conflict with it. The loop keeps
@@ -37,8 +39,10 @@ internal sealed class CommandScheduler(
     INodeThreads threads,
     TimeSpan exclusiveTimeout)
 {
-    // What a command that waits for its pipeline may keep of its writes, beyond a multiple of its request.
-    private const int MaxParkedBytes = 16 << 10;
+    // How many commands of a pipeline run ahead of one that waits for the disk, and what each may keep of its writes
+    // and its reply, beyond a multiple of its request.
+    private const int MaxCommandsAhead = 128;
+    private const int MaxBytesAhead = 16 << 10;
 
     // Filled by other threads: what to do with each worker thread that has been reserved, and the runs that have ended.
     private readonly ConcurrentQueue<Action> _reserved = new();
@@ -211,6 +215,15 @@ internal sealed class CommandScheduler(
         Suspend(command, WaitReason.Worker);
         command.OnOffloaded(term);
         executor.Reserve(command, () => SendToLoop(_reserved, () => OnThreadReserved(command)));
+        if (command is { Mode.IsOnDedicatedThread: false, Pipeline: { } pipeline })
+        {
+            pipeline.KeysAhead.Clear();
+            pipeline.KeysAhead.Add(command.KeyHash);
+            foreach (var later in pipeline.Waiting.Take(MaxCommandsAhead))
+            {
+                RunAhead(later);
+            }
+        }
     }
 
     /// <summary>
@@ -311,14 +324,17 @@ internal sealed class CommandScheduler(
     public void OnSequenced(PendingCommand command)
     {
         waits.Set(command, WaitReason.None);
-        commands.ContendedKeys.Remove(command);
+        command.OnSequenced();
         if (command.Pipeline is { } pipeline && pipeline.Current == command)
         {
             pipeline.Current = null;
             if (pipeline.Waiting.TryDequeue(out var next))
             {
                 pipeline.Current = next;
-                Resume(next);
+                if (next.State != CommandState.Offloaded)
+                {
+                    Resume(next);
+                }
             }
         }
     }
@@ -356,16 +372,26 @@ internal sealed class CommandScheduler(
             return false;
         }
 
-        // It no longer counts toward the queue's limit, and its client is charged only for the request.
-        var maxBytes = (4 * command.RequestBytes) + MaxParkedBytes;
-        if (command.IsExecuted && command.Transaction?.Budget.WrittenBytes > maxBytes)
+        if (pipeline.Current is { State: CommandState.Offloaded, Mode.IsOnDedicatedThread: false }
+            && pipeline.Waiting.Count < MaxCommandsAhead)
         {
-            command.DiscardExecution();
+            RunAhead(command);
         }
 
         waits.Set(command, WaitReason.EarlierCommand);
         pipeline.Waiting.Enqueue(command);
         return true;
+    }
+
+    // A second command on the same key would only conflict with the first, which also loads the key for it.
+    private void RunAhead(PendingCommand command)
+    {
+        if (command is { Mode: ExecutionMode.LoopCached, HasRunAhead: false, RunsInOrder: false }
+            && (command.Key.IsEmpty || command.Pipeline!.KeysAhead.Add(command.KeyHash)))
+        {
+            command.OnRunningAhead();
+            executor.Reserve(command, onReserved: () => Start(command));
+        }
     }
 
     // Returns the exclusive command if its run has ended. It must be sequenced before any other.
@@ -387,7 +413,15 @@ internal sealed class CommandScheduler(
                 return command;
             }
 
-            Resume(command);
+            if (command.Pipeline is not { } pipeline || pipeline.Current == command)
+            {
+                Resume(command);
+            }
+            else if (command.Transaction?.Budget.WrittenBytes + command.ReplyBytes
+                > (4 * command.RequestBytes) + MaxBytesAhead)
+            {
+                command.DiscardExecution(); // Its client is charged only for the request.
+            }
         }
 
         return null;
@@ -411,7 +445,7 @@ internal sealed class CommandScheduler(
     }
 
     private void Start(PendingCommand command) =>
-        _ = executor.StartAsync(command, result => SendToLoop(_finished, (command, result)));
+        executor.Start(command, result => SendToLoop(_finished, (command, result)));
 
     private void SendToLoop<T>(ConcurrentQueue<T> queue, T item)
     {

@@ -3,8 +3,8 @@ namespace KvStore.Node.Execution;
 /// <summary>Who has a <see cref="PendingCommand"/>. Only that owner may change it.</summary>
 internal enum CommandState
 {
-    /// <summary>The submitting thread or a worker thread has it, before the loop has seen it.</summary>
-    Executing,
+    /// <summary>It has not been queued yet.</summary>
+    New,
 
     /// <summary>The loop has it: in the queue, waiting for its turn, or while its result is being confirmed.</summary>
     Queued,

@@ -6,7 +6,7 @@ namespace KvStore.Node.Execution;
 /// </summary>
 internal enum ExecutionMode
 {
-    /// <summary>On the thread that received the command, from memory only. The result is validated.</summary>
+    /// <summary>On the thread that received a read, from memory only. The result is validated.</summary>
     Inline,
 
     /// <summary>On the thread pool, which can wait for the disk. The result is validated.</summary>
@@ -15,7 +15,7 @@ internal enum ExecutionMode
     /// <summary>On a thread of its own, for as long as it takes. The result is validated.</summary>
     Dedicated,
 
-    /// <summary>On the replication loop, where no write can interleave, from memory only.</summary>
+    /// <summary>On the replication loop, where no write can interleave, from memory only. Writes start here.</summary>
     LoopCached,
 
     /// <summary>On the replication loop, with access to the disk. It is for a write that has conflicted.</summary>

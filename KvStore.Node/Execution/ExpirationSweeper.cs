@@ -8,7 +8,7 @@ namespace KvStore.Node.Execution;
 /// an expired key as missing, so correctness does not depend on when the sweep runs. It also deletes the rows that
 /// <see cref="LazyFreeing"/> has left.
 /// </summary>
-internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executor, ClusterTime clock)
+internal sealed class ExpirationSweeper(NodeStore store, CommandQueue commands, ClusterTime clock)
 {
     private const int MaxKeysPerSweep = 1_000;
 
@@ -25,7 +25,7 @@ internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executo
     /// <returns>Whether more expired keys might remain, so that the next sweep should follow soon.</returns>
     public bool Sweep(bool isLeader)
     {
-        if (_deletion is { Completion.IsCompleted: false })
+        if (_deletion is { IsPublished: false })
         {
             return true; // One deletion at a time, so that client writes can interleave.
         }
@@ -71,6 +71,6 @@ internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executo
     private void Submit(byte[] key, Action<Transaction> execute)
     {
         _deletion = new PendingCommand(key, arrivedAt: 0) { Execute = execute };
-        _ = executor.SubmitAsync(_deletion);
+        commands.Submit(_deletion);
     }
 }

@@ -13,14 +13,9 @@ internal interface IRelayedCommand
 
     /// <summary>
     /// Returns whether the write must wait until its proxy has replies that its receipt omits. If so, the command is
-    /// passed to <see cref="Replication.Replica.OnProxyReady"/> later.
+    /// passed to <see cref="Replication.Replica.EndWait"/> later.
     /// </summary>
     bool StartWaitingForProxy() => false;
-
-    /// <summary>Releases the reply of the latest run, because the command is going to run again.</summary>
-    void DiscardReply()
-    {
-    }
 
     /// <summary>Returns the receipt for the entry with the writes of the latest run.</summary>
     ByteString CreateReceipt();

@@ -9,16 +9,16 @@ namespace KvStore.Node.Execution;
 /// A command from its submission until its result is published: an immutable request, and a <see cref="State"/> that
 /// changes only through checked transitions.
 /// </summary>
-/// <param name="key">The command's first key, which predicts conflicts and appears in diagnostics; or empty.</param>
+/// <param name="key">The command's first key, which appears in diagnostics; or empty.</param>
 /// <param name="arrivedAt">The timestamp of its arrival; 0 for an internal command, which has no client.</param>
-internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandler
+internal class PendingCommand(ReadOnlyMemory<byte> key, long arrivedAt) : ICommandHandler
 {
-    // Continuations run synchronously on purpose: they only write the reply, which is cheaper than a thread switch.
-    private readonly TaskCompletionSource<WriteResult> _completion = new();
-    private ISideEffects? _sideEffects;
-    private TransactionPool? _pool;
+    private static readonly Action Published = static () => { };
 
-    /// <summary>The <see cref="ICommandHandler"/>, whose writes become one entry. Null for a settings change.</summary>
+    private Action? _onPublished; // Published once the result is.
+    private ISideEffects? _sideEffects;
+
+    /// <summary>The <see cref="ICommandHandler"/>, whose writes become one entry, unless a subclass has one.</summary>
     public Action<Transaction>? Execute { get; init; }
 
     /// <summary>Whether the handler never writes, like a read that is pipelined behind a write.</summary>
@@ -75,7 +75,10 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// <summary>The data type that unblocks the command; null if any change does, including a deletion.</summary>
     public DataType? BlockingType { get; init; }
 
-    public byte[] Key => key;
+    public ReadOnlyMemory<byte> Key => key;
+
+    /// <summary>The <see cref="StoredKey.Hash"/> of that key, by which the loop prefetches it; or any number.</summary>
+    public int KeyHash { get; init; }
 
     public bool HasClient => ArrivedAt != 0;
 
@@ -85,13 +88,13 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     public CommandState State { get; private set; }
 
     /// <summary>The mode of the latest run if the command <see cref="IsExecuted"/>; else of the next.</summary>
-    public ExecutionMode Mode { get; private set; }
+    public ExecutionMode Mode { get; private set; } = ExecutionMode.LoopCached;
 
     /// <summary>Whether <see cref="Transaction"/> holds the reads and writes of a complete run.</summary>
     public bool IsExecuted { get; private set; }
 
-    /// <summary>The <see cref="RunResult.Duration"/> of that run.</summary>
-    public TimeSpan RunTime { get; private set; }
+    /// <summary>How long the latest run has taken.</summary>
+    public TimeSpan RunTime { get; set; }
 
     /// <summary>The <see cref="ExecutionBudget.Steps"/> of that run.</summary>
     public long Steps { get; private set; }
@@ -99,10 +102,13 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// <summary>Why the command has to be rejected instead of running again; null if it does not.</summary>
     public string? Failure { get; private set; }
 
+    /// <summary>Whether <see cref="OnRunningAhead"/> has been called.</summary>
+    public bool HasRunAhead { get; private set; }
+
     /// <summary>The number of conflicts since the command was submitted or last blocked.</summary>
     public int ConflictCount { get; private set; }
 
-    /// <summary>The transaction of the latest run. Null before the first, and once it is logged or done.</summary>
+    /// <summary>The transaction of the latest run. Null unless that run has yet to be logged or answered.</summary>
     public Transaction? Transaction { get; private set; }
 
     /// <summary>The term in which the loop has last offloaded the command.</summary>
@@ -118,7 +124,10 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     public WriteResult? Result { get; private set; }
 
     /// <summary>A task that completes with <see cref="Result"/> when the result is published.</summary>
-    public Task<WriteResult> Completion => _completion.Task;
+    public Task<WriteResult> Completion => field ??= CreateCompletion();
+
+    /// <summary>Whether the client may be given the <see cref="Result"/>. Thread-safe.</summary>
+    public bool IsPublished => ReferenceEquals(Volatile.Read(ref _onPublished), Published);
 
     /// <summary>Set by the handler: whether it has found nothing to return.</summary>
     public bool HasEmptyResult { get; set; }
@@ -134,9 +143,6 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// </summary>
     public EncodedReply? LargeReply { get; set; }
 
-    /// <summary>Set by <see cref="ContendedKeys"/>: the stripe in which it counts the command, if it does.</summary>
-    public int? Stripe { get; set; }
-
     /// <summary>For <see cref="WriteWaits"/>: what the command waits for, and the timestamp since when.</summary>
     public (WaitReason Reason, long StartedAt) Wait { get; set; }
 
@@ -149,39 +155,30 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// <summary>Set by admission: the headroom for which the write waits.</summary>
     public long NeededBytes { get; set; }
 
-    /// <summary>Chooses the mode of the first run.</summary>
-    /// <param name="isContended">Whether a run before the loop would probably be wasted.</param>
-    public void OnSubmitted(bool isContended)
-    {
-        if (IsExpensive)
-        {
-            Interrupt(Interruption.OverBudget);
-        }
-        else if (isContended || RunsInOrder || Execute is null)
-        {
-            Mode = ExecutionMode.LoopCached;
-        }
-    }
+    /// <summary>The memory that the reply of the latest run holds, if that is worth counting.</summary>
+    public virtual long ReplyBytes => 0;
 
-    /// <summary>Returns the transaction for a run, which the caller must begin.</summary>
-    public Transaction PrepareRun(TransactionPool pool)
+    /// <summary>Gives the command the transaction of its next run.</summary>
+    public void BeginRun(Transaction txn)
     {
         Invariant.Check(
-            State is Executing or Queued or Offloaded && !IsExecuted && Failure is null,
+            State is Queued or Offloaded && !IsExecuted && Failure is null,
             $"Accurate Outcomes: a command would run again while it is {State}.");
 
-        _pool = pool;
-        Transaction ??= pool.Rent();
-
         // A blocking command can keep state between runs, so it must not mistake a miss for a missing key.
-        Transaction.ContinuesAfterCacheMiss = BlockingKeys is null;
-        return Transaction;
+        txn.ContinuesAfterCacheMiss = BlockingKeys is null;
+        Transaction = txn;
     }
 
+    /// <summary>
+    /// Returns whether the command must wait until its client has taken earlier replies. If so, it is passed to
+    /// <see cref="Replication.Replica.EndWait"/> later.
+    /// </summary>
+    public virtual bool StartWaitingForClient() => false;
+
     /// <summary>Records that the handler has returned.</summary>
-    public void OnExecuted(TimeSpan runTime)
+    public void OnExecuted()
     {
-        RunTime = runTime;
         IsExecuted = true;
         _sideEffects = Transaction!.SideEffects;
         Steps = Transaction.Budget.Steps;
@@ -198,6 +195,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
             ConflictCount = Math.Max(ConflictCount + 1, isHopeless ? ExecutionPolicy.ConflictsBeforeExclusive : 0);
         }
 
+        Transaction = null;
         if (ExecutionPolicy.GetNextMode(IsReadOnly, Mode, reason, ConflictCount) is { } next)
         {
             Mode = next;
@@ -214,7 +212,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     public void DiscardExecution()
     {
         Transaction = null;
-        Relayed?.DiscardReply();
+        DiscardReply();
         IsExecuted = false;
         Mode = Mode.IsOnDedicatedThread ? ExecutionMode.Dedicated : ExecutionMode.LoopCached;
     }
@@ -230,12 +228,20 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
         }
     }
 
-    public void OnQueued() => MoveTo(Queued, isAllowed: State is Executing or Queued or Offloaded);
+    public void OnQueued() => MoveTo(Queued, isAllowed: State is New or Queued or Offloaded);
 
     public void OnOffloaded(long term)
     {
         MoveTo(Offloaded, isAllowed: State is Queued);
         OffloadedInTerm = term;
+    }
+
+    /// <summary>Moves the first run to the thread pool, where it does not wait for the earlier commands.</summary>
+    public void OnRunningAhead()
+    {
+        MoveTo(Offloaded, isAllowed: State is Queued);
+        Mode = ExecutionMode.ThreadPool;
+        HasRunAhead = true;
     }
 
     /// <summary>Records that the command has passed validation, but has to wait, and be validated again.</summary>
@@ -276,6 +282,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// <summary>Records that the command will log nothing. Its result may yet have to be confirmed.</summary>
     public void OnAnswered(WriteResult result)
     {
+        ReleaseTransaction();
         if (result.NeedsAnotherLeader)
         {
             Relayed?.Receipts.IsFenced = true; // The next leader must not execute it after a later one of its session.
@@ -289,28 +296,57 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt) : ICommandHandl
     /// <summary>Sets the result. A command is logged if and only if its result says so.</summary>
     public void Complete(WriteResult result)
     {
-        MoveTo(Done, isAllowed: result is WriteResult.Logged ? State is Logged : State is Executing or Queued);
+        MoveTo(Done, isAllowed: result is WriteResult.Logged ? State is Logged : State is New or Queued);
         Result = result;
         ReleaseTransaction();
     }
 
-    /// <summary>Completes <see cref="Completion"/>, which runs its continuation on the calling thread.</summary>
+    /// <summary>Calls back when the result is published, or now if it is. Thread-safe.</summary>
+    public void WhenPublished(Action callback)
+    {
+        for (var earlier = _onPublished; !ReferenceEquals(earlier, Published); earlier = _onPublished)
+        {
+            if (ReferenceEquals(Interlocked.CompareExchange(ref _onPublished, earlier + callback, earlier), earlier))
+            {
+                return;
+            }
+        }
+
+        callback();
+    }
+
+    /// <summary>Publishes the result. Those who wait for it continue on the calling thread.</summary>
+    /// <remarks>They only write the reply, which is cheaper than a thread switch.</remarks>
     public void PublishResult()
     {
         _sideEffects?.Apply();
-        _completion.SetResult(Result!);
+        Interlocked.Exchange(ref _onPublished, Published)?.Invoke();
     }
 
-    void ICommandHandler.Execute(Transaction txn) => Execute!(txn);
+    /// <summary>Called when the command is logged, blocked, or answered.</summary>
+    public virtual void OnSequenced()
+    {
+    }
+
+    /// <summary>Releases the reply of the latest run, because the command is going to run again.</summary>
+    public virtual void DiscardReply()
+    {
+    }
+
+    void ICommandHandler.Execute(Transaction txn) => Run(txn);
+
+    /// <inheritdoc cref="ICommandHandler"/>
+    protected virtual void Run(Transaction txn) => Execute!(txn);
+
+    private Task<WriteResult> CreateCompletion()
+    {
+        var completion = new TaskCompletionSource<WriteResult>();
+        WhenPublished(() => completion.SetResult(Result!));
+        return completion.Task;
+    }
 
     private void ReleaseTransaction()
     {
-        // One that ran on a dedicated thread may be large, and clearing it would hold up the loop.
-        if (Transaction is not null && !Mode.IsOnDedicatedThread)
-        {
-            _pool!.Return(Transaction);
-        }
-
         Transaction = null;
         LargeReply = null;
     }

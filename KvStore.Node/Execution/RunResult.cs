@@ -5,8 +5,4 @@ namespace KvStore.Node.Execution;
 /// <summary>How one run of a handler has ended. The default value means that the handler returned.</summary>
 /// <param name="Interruption">Why the handler has to run again, if it has to.</param>
 /// <param name="Failure">The exception with which the command fails, if it does.</param>
-internal readonly record struct RunResult(Interruption? Interruption = null, Exception? Failure = null)
-{
-    /// <summary>How long a run on the loop or on a worker thread has taken.</summary>
-    public TimeSpan Duration { get; init; }
-}
+internal readonly record struct RunResult(Interruption? Interruption = null, Exception? Failure = null);

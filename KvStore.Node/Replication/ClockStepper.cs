@@ -7,7 +7,7 @@ namespace KvStore.Node.Replication;
 /// Logs a step that the wall clocks of a majority have made, so that absolute times follow it on every node, after a
 /// restart and in the backups (Rule 15 in docs/replication.md). Used only on the replication loop.
 /// </summary>
-internal sealed partial class ClockStepper(RaftStatus raft, KeySource logTail, CommandExecutor executor, ILogger log)
+internal sealed partial class ClockStepper(RaftStatus raft, KeySource logTail, CommandQueue commands, ILogger log)
 {
     private PendingCommand? _step; // The one that has been submitted last.
     private long _offsetMs = logTail.Catalog.Clock.OffsetMs;
@@ -33,8 +33,8 @@ internal sealed partial class ClockStepper(RaftStatus raft, KeySource logTail, C
         }
 
         _nextAttemptAt = raft.Now + RaftTimeouts.Heartbeat; // The command can be rejected, as for a full log.
-        _step = new PendingCommand(key: [], arrivedAt: 0) { Execute = txn => txn.StepClock(wantedMs) };
-        _ = executor.SubmitAsync(_step);
+        _step = new PendingCommand(key: default, arrivedAt: 0) { Execute = txn => txn.StepClock(wantedMs) };
+        commands.Submit(_step);
     }
 
     [LoggerMessage(1060, LogLevel.Information,

@@ -63,13 +63,13 @@ internal sealed class Replica
         Clock = new ClusterTime(time);
         _inbox = new ReplicaInbox(threads, health, Clock);
         Statistics = new WriteStatistics(time);
-        Commands = new CommandQueue(options.Limits, store.State.LogTail, Clock, time, threads);
         var runner = new CommandRunner(Clock, threads, options.MaxCommandTime);
         Pacer = new BackgroundPacer(time);
         store.ObserveLoad(() => Pacer.IsBusy);
-        Executor = new CommandExecutor(store.State.LogTail, Commands, runner, Pacer, Clock, log);
-        Expiration = new ExpirationSweeper(store, Executor, Clock);
-        _clockStepper = new ClockStepper(Raft, store.State.LogTail, Executor, log);
+        Commands = new CommandQueue(options.Limits, store.State.LogTail, Pacer, Clock, time, threads);
+        Executor = new CommandExecutor(store.State.LogTail, runner, Clock, log);
+        Expiration = new ExpirationSweeper(store, Commands, Clock);
+        _clockStepper = new ClockStepper(Raft, store.State.LogTail, Commands, log);
         _writes = new PendingWrites(Raft, Commands, Statistics);
         _reads = new PendingReads(RaftNode, options.WriteTimeout);
         Waits = new WriteWaits(time);
@@ -85,7 +85,7 @@ internal sealed class Replica
             OnRecoveredAfterFailover = Failovers.OnSessionRecovered,
         };
         store.State.DefaultEviction = options.Eviction;
-        Evictor = new Evictor(store.State, Raft, Executor, Quota, Clock, _inbox.RunOnWorker, log);
+        Evictor = new Evictor(store.State, Raft, Commands, Quota, Clock, _inbox.RunOnWorker, log);
         var largeWrites = new LargeWrites(options, Raft, Commands, _scheduler, appender, Clock);
         _admission = new WriteAdmission(
             options, store, Raft, Commands, _scheduler, largeWrites, _reads, Fences, Policies, Evictor, Clock);
@@ -169,10 +169,10 @@ internal sealed class Replica
     /// <summary>The node's alarms. Thread-safe.</summary>
     public Alarms Alarms { get; }
 
-    /// <summary>The entry point for client commands. Thread-safe.</summary>
+    /// <summary>Runs the commands, and counts that.</summary>
     public CommandExecutor Executor { get; }
 
-    /// <summary>The commands that are waiting for the loop.</summary>
+    /// <summary>The entry point for writes: the commands that are waiting for the loop.</summary>
     public CommandQueue Commands { get; }
 
     /// <summary>The attempts of proxies that may no longer write.</summary>
@@ -306,11 +306,11 @@ internal sealed class Replica
         _proposer.CancelBlocking(command);
     }
 
-    /// <summary>Ends the wait that <see cref="IRelayedCommand.StartWaitingForProxy"/> has started.</summary>
-    public void OnProxyReady(PendingCommand command)
+    /// <summary>Ends a command's wait for its proxy or its client.</summary>
+    public void EndWait(PendingCommand command)
     {
         CheckOnLoop();
-        _scheduler.Release(WaitReason.Proxy, held => held == command);
+        _scheduler.Release(command.Wait.Reason, held => held == command);
     }
 
     /// <summary>Tells the peers that this node is about to stop, and makes a leader hand over.</summary>

@@ -36,7 +36,7 @@ internal enum WaitReason
     /// <summary>An earlier command of the same connection waits.</summary>
     EarlierCommand,
 
-    /// <summary>The write runs again on a worker thread, because it needs the disk or takes long.</summary>
+    /// <summary>The write runs on a worker thread, because it needs the disk or takes long.</summary>
     Worker,
 
     /// <summary>The write's connection has had its turn, or is part of a bulk load. Other clients go first.</summary>
@@ -44,6 +44,9 @@ internal enum WaitReason
 
     /// <summary>The write's proxy has yet to receive earlier replies that the log does not hold.</summary>
     Proxy,
+
+    /// <summary>The write's client has yet to read the large replies to its earlier commands.</summary>
+    Client,
 
     /// <summary>Eviction has to bring a database back to its <c>maxmemory</c>.</summary>
     SizeLimit,

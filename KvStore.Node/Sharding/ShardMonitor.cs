@@ -278,13 +278,12 @@ internal sealed partial class ShardMonitor(
     private async Task<bool> TryAssignAsync(SlotMap map)
     {
         var isEmpty = true;
-        var command = new PendingCommand(key: [], time.GetTimestamp())
+        var command = new PendingCommand(key: default, time.GetTimestamp())
         {
             Execute = txn => isEmpty = txn.TryAssignSlots(map),
             RequiresCommit = true,
         };
-        await context.Replica.Executor.SubmitAsync(command);
-        var result = await command.Completion;
+        var result = await context.Replica.Commands.RunAsync(command);
         await Task.Yield(); // The completing thread has clients' replies to send.
         if (result is WriteResult.Success && !map.IsCopy && router.LatestMap?.GetRanges(map.Self) is { } ranges)
         {

@@ -164,7 +164,7 @@ public sealed class RecoveryTests
 
         static bool IsLoggedAfter(Replica replica, long index) => Enumerable
             .Range(1, (int)(replica.Raft.LastIndex - index))
-            .Any(offset => replica.Store.ReadEntry(index + offset)!.Receipt.Span.IndexOf("hunter2"u8) >= 0);
+            .Any(offset => replica.Store.Log.ReadEntry(index + offset)!.Receipt.Span.IndexOf("hunter2"u8) >= 0);
     }
 
     [Fact]
@@ -399,7 +399,7 @@ public sealed class RecoveryTests
         await test.ConnectAsync("SETRANGE large 10000 x", "GET large", "INCR n");
 
         var entry = await test.Cluster.Leader.Services.GetRequiredService<ReplicationLoop>()
-            .QueryAsync(replica => replica.Store.ReadEntry(replica.Raft.LastIndex)!);
+            .QueryAsync(replica => replica.Store.Log.ReadEntry(replica.Raft.LastIndex)!);
 
         Assert.InRange(entry.Receipt.Length, 1, 40);
     }

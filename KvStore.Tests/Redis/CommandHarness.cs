@@ -28,7 +28,7 @@ internal sealed class CommandHarness : IDisposable
     private readonly HashSet<ReadOnlyMemory<byte>> _elementKeys = new(KeyComparer.Instance);
     private readonly ExpiryCursor _expiryCursor = new();
     private NodeStore _store;
-    private TransactionPool _transactions;
+    private Transaction? _idleTransaction; // It is reused, as on the replication loop.
     private long _cacheBytes;
 
     /// <summary>Creates an empty store, or opens an existing one.</summary>
@@ -43,7 +43,6 @@ internal sealed class CommandHarness : IDisposable
         _random = new Random(seed);
         _cacheBytes = cacheBytes ?? CacheBytesBySeed[seed % CacheBytesBySeed.Length];
         _store = OpenStore();
-        _transactions = new TransactionPool(_store.State.LogTail);
         _store.Commit(new HardState(Format: format) { Terms = [new TermStart(1, 1)] });
     }
 
@@ -166,7 +165,8 @@ internal sealed class CommandHarness : IDisposable
     /// <summary>Starts a transaction on the log tail. Its writes are not logged.</summary>
     public Transaction BeginTransaction()
     {
-        var txn = _transactions.Rent();
+        var txn = _idleTransaction ?? new Transaction(_store.State.LogTail);
+        _idleTransaction = null;
         txn.Caller = UnrestrictedCaller.Instance;
         txn.Begin(NowMs);
         txn.Select(Database);
@@ -225,7 +225,7 @@ internal sealed class CommandHarness : IDisposable
         _store.Dispose();
         _cacheBytes = cacheBytes ?? _cacheBytes;
         _store = OpenStore();
-        _transactions = new TransactionPool(_store.State.LogTail);
+        _idleTransaction = null;
     }
 
     /// <summary>Appends an entry to the log, and makes it visible.</summary>
@@ -354,7 +354,8 @@ internal sealed class CommandHarness : IDisposable
         RowsLoaded = CacheUsage.RowsLoaded - rowsLoadedBefore;
         AppendToLog(txn);
         LastEntry = txn.Entry;
-        _transactions.Return(txn);
+        txn.Clear();
+        _idleTransaction = txn;
         return reply;
     }
 

@@ -86,7 +86,7 @@ public sealed class BlockedCommandsTests
 
     private PendingCommand Block(DataType? type)
     {
-        var command = new PendingCommand([], arrivedAt: 1)
+        var command = new PendingCommand(key: default, arrivedAt: 1)
         {
             BlockingKeys = [Key, Key, Key with { Database = 1 }],
             BlockingType = type,

@@ -23,13 +23,17 @@ public sealed class CommandExecutorTests : IDisposable
     private readonly CommandQueue _queue;
     private readonly CommandRunner _runner;
     private readonly CommandExecutor _executor;
+    private readonly PipelineTurns _turns;
+    private readonly CommandScheduler _scheduler;
 
     public CommandExecutorTests()
     {
-        _queue = new CommandQueue(new RaftLimits(), _store.State.LogTail, _clock, TimeProvider.System, _threads);
+        _queue = CreateQueue(TimeProvider.System);
         _runner = new CommandRunner(_clock, _threads, maxRunTime: TimeSpan.FromDays(1));
-        _executor = new CommandExecutor(
-            _store.State.LogTail, _queue, _runner, new(TimeProvider.System), _clock, NullLogger.Instance);
+        _executor = new CommandExecutor(_store.State.LogTail, _runner, _clock, NullLogger.Instance);
+        _turns = new PipelineTurns(_clock);
+        _scheduler = new CommandScheduler(
+            _queue, _executor, _runner, _turns, new(TimeProvider.System), _clock, _threads, TimeSpan.FromHours(1));
     }
 
     public void Dispose() => _store.Dispose();
@@ -46,7 +50,7 @@ public sealed class CommandExecutorTests : IDisposable
         [MethodImpl(MethodImplOptions.NoInlining)]
         WeakReference EnqueueAndDequeue()
         {
-            _queue.Enqueue(new PendingCommand([], arrivedAt: 1));
+            _queue.Submit(new PendingCommand(key: default, arrivedAt: 1));
             return new WeakReference(_queue.Dequeue());
         }
     }
@@ -55,123 +59,157 @@ public sealed class CommandExecutorTests : IDisposable
     public void A_lone_write_wakes_the_loop_after_a_delayed_batch_was_taken_early()
     {
         var time = new ManualTimestamps();
-        var queue = new CommandQueue(new RaftLimits(), _store.State.LogTail, new(time), time, _threads);
+        var queue = CreateQueue(time);
         for (var i = 0; i < 50; i++)
         {
-            queue.OnSubmitted(); // These writers are expected back.
+            queue.Submit(new PendingCommand(key: default, arrivedAt: 1));
+            queue.Dequeue(); // These writers are expected back.
         }
 
+        var wakeCount = _threads.WakeCount;
         for (var i = 0; i < 2; i++)
         {
             time.Advance(TimeSpan.FromMilliseconds(5));
-            queue.Enqueue(new PendingCommand([], arrivedAt: 1));
+            queue.Submit(new PendingCommand(key: default, arrivedAt: 1));
             Assert.Equal(i > 0, queue.GetBatchDelay(offloadedCount: 0) > TimeSpan.Zero);
             queue.Dequeue();
         }
 
-        queue.Enqueue(new PendingCommand([], arrivedAt: 1));
+        queue.Submit(new PendingCommand(key: default, arrivedAt: 1));
 
-        Assert.Equal(3, _threads.WakeCount);
+        Assert.Equal(3, _threads.WakeCount - wakeCount);
     }
 
     [Fact]
-    public async Task A_command_within_the_step_budget_runs_inline()
+    public void A_command_within_the_step_budget_runs_once_on_the_loop()
     {
-        await _executor.SubmitAsync(new PendingCommand([], arrivedAt: 1)
-        {
-            Execute = txn => txn.Budget.Steps += ExecutionPolicy.MaxSharedThreadSteps,
-        });
+        var command = Run(txn => txn.Budget.Steps += ExecutionPolicy.MaxSharedThreadSteps);
 
         Assert.Empty(_threads.Workers);
-        Assert.Equal(1, _queue.QueuedCount);
+        Assert.True(command.IsExecuted);
+        Assert.Equal(1, _executor.WriteExecutions);
     }
 
     [Fact]
-    public async Task A_command_over_the_step_budget_moves_straight_to_a_dedicated_thread()
+    public void A_command_over_the_step_budget_moves_straight_to_a_dedicated_thread()
     {
-        var command = new PendingCommand([], arrivedAt: 1)
-        {
-            Execute = txn => txn.Budget.Steps += ExecutionPolicy.MaxSharedThreadSteps + 1,
-        };
-
-        await _executor.SubmitAsync(command);
+        var command = Run(txn => txn.Budget.Steps += ExecutionPolicy.MaxSharedThreadSteps + 1);
 
         Assert.Equal([ExecutionMode.Dedicated], _threads.Workers);
         Assert.True(command.IsExecuted);
-        Assert.Equal(1, _queue.QueuedCount);
         Assert.Equal(0, _executor.OffloadedCount);
     }
 
     [Fact]
-    public async Task A_command_whose_handler_throws_is_rejected()
+    public void A_command_whose_handler_throws_fails()
     {
-        var command = new PendingCommand([], arrivedAt: 1) { Execute = _ => throw new InvalidOperationException() };
+        var command = Run(_ => throw new InvalidOperationException());
 
-        await _executor.SubmitAsync(command);
-
-        Assert.IsType<WriteResult.Rejected>(await command.Completion);
-        Assert.Equal(0, _queue.InFlightCount);
-    }
-
-    [Theory]
-    [InlineData("hot", false, true)]
-    [InlineData("hot", true, false)]
-    [InlineData("other", false, false)]
-    [InlineData("", false, false)]
-    public async Task A_command_is_deferred_only_behind_a_write_to_its_key(
-        string earlierKey, bool isEarlierReadOnly, bool isDeferred)
-    {
-        await _executor.SubmitAsync(new PendingCommand(Encoding.UTF8.GetBytes(earlierKey), arrivedAt: 1)
-        {
-            Execute = _ => { },
-            IsReadOnly = isEarlierReadOnly,
-        });
-        var command = new PendingCommand("hot"u8.ToArray(), arrivedAt: 1) { Execute = _ => { } };
-
-        await _executor.SubmitAsync(command);
-
-        Assert.Equal(isDeferred, !command.IsExecuted);
-        Assert.Equal(2, _queue.QueuedCount);
+        Assert.Contains("failed unexpectedly", command.Failure);
     }
 
     [Fact]
-    public async Task A_rejected_command_does_not_leave_its_key_contended()
+    public void The_commands_of_a_batch_share_a_transaction_unless_one_has_to_wait_with_its_writes()
     {
-        var key = "hot"u8.ToArray();
-        await _executor.SubmitAsync(
-            new PendingCommand(key, arrivedAt: 1) { Execute = _ => throw new InvalidOperationException() });
-        var command = new PendingCommand(key, arrivedAt: 1) { Execute = _ => { } };
+        List<Transaction> transactions = [];
 
-        await _executor.SubmitAsync(command);
+        Run(transactions.Add).OnAnswered(new WriteResult.Unchanged(At: default));
+        var waiting = Run(txn =>
+        {
+            transactions.Add(txn);
+            txn.SetString("k"u8.ToArray(), "kept"u8.ToArray());
+        });
+        Run(transactions.Add);
+        _executor.EndBatch();
 
-        Assert.True(command.IsExecuted);
+        Assert.Same(transactions[0], transactions[1]);
+        Assert.NotSame(transactions[1], transactions[2]);
+        Assert.Equal("kept", waiting.Transaction!.Entry!.Value.ToStringUtf8());
     }
 
     [Theory]
     [InlineData(2, true)]
     [InlineData(20, false)]
-    public async Task Reexecution_on_the_loop_has_a_larger_but_limited_budget(int budgets, bool completes)
+    public void Reexecution_on_the_loop_has_a_larger_but_limited_budget(int budgets, bool completes)
     {
         var steps = 0;
-        var command = new PendingCommand([], arrivedAt: 1) { Execute = txn => txn.Budget.Steps += steps };
-        await _executor.SubmitAsync(command);
+        var command = Run(txn => txn.Budget.Steps += steps);
 
         steps = budgets * ExecutionPolicy.MaxSharedThreadSteps;
         command.Interrupt(Interruption.Conflict);
-        _executor.Execute(command);
+        _executor.Execute(command, _clock.Elapsed);
 
         Assert.Equal(completes ? ExecutionMode.Loop : ExecutionMode.Dedicated, command.Mode);
         Assert.Equal(completes, command.IsExecuted);
     }
 
+    [Fact]
+    public void The_commands_behind_one_that_needs_the_disk_run_ahead_and_keep_their_order()
+    {
+        StoreUncachedKey();
+        var pipeline = new CommandPipeline();
+        var commands = Enumerable.Range(0, 5).Select(number => new PendingCommand(key: default, arrivedAt: 1)
+        {
+            Execute = txn =>
+            {
+                txn.Read(UncachedKey.Span);
+                txn.SetString("k"u8.ToArray(), new byte[number == 3 ? 20_000 : 1]);
+            },
+            Pipeline = pipeline,
+            RunsInOrder = number == 2,
+        }).ToList();
+        commands.ForEach(_queue.Submit);
+        _threads.Postponed = [];
+
+        _executor.Execute(Dequeue()!, _clock.Elapsed);
+        _scheduler.Offload(commands[0], term: 1);
+        Assert.Null(Dequeue());
+        Assert.Equal(4, _threads.Postponed.Count);
+
+        foreach (var work in Enumerable.Reverse(_threads.Postponed))
+        {
+            Assert.Null(Dequeue());
+            work();
+        }
+
+        foreach (var command in commands)
+        {
+            Assert.Same(command, Dequeue());
+            _scheduler.OnSequenced(command);
+        }
+
+        // The fourth has written far more than its request, and so is not kept while it waits.
+        Assert.Equal([true, true, false, false, true], commands.Select(command => command.IsExecuted));
+    }
+
+    [Fact]
+    public void A_command_does_not_run_ahead_of_another_on_its_key()
+    {
+        var pipeline = new CommandPipeline();
+        var commands = "aabb".Select(key => new PendingCommand(new[] { (byte)key }, arrivedAt: 1)
+        {
+            Execute = _ => { },
+            Pipeline = pipeline,
+            KeyHash = key,
+        }).ToList();
+        commands.ForEach(_queue.Submit);
+        _threads.Postponed = [];
+
+        Dequeue()!.Interrupt(Interruption.NeedsDisk);
+        _scheduler.Offload(commands[0], term: 1);
+        Assert.Null(Dequeue());
+
+        Assert.Equal([false, false, true, false], commands.Select(command => command.HasRunAhead));
+    }
+
     // XREAD BLOCK resolves "$" once. If it saw no stream, it would go on to return all existing entries.
     [Fact]
-    public async Task A_blocking_command_never_sees_an_uncached_key_as_missing()
+    public void A_blocking_command_never_sees_an_uncached_key_as_missing()
     {
         StoreUncachedKey();
         var wasFound = new List<bool>();
 
-        await _executor.SubmitAsync(new PendingCommand([], arrivedAt: 1)
+        Run(new PendingCommand(key: default, arrivedAt: 1)
         {
             Execute = txn => wasFound.Add(txn.Read(UncachedKey.Span).Value is not null),
             BlockingKeys = [new DatabaseKey(0, UncachedKey.Memory)],
@@ -182,12 +220,12 @@ public sealed class CommandExecutorTests : IDisposable
     }
 
     [Fact]
-    public async Task A_limit_error_after_a_cache_miss_leads_to_reexecution()
+    public void A_limit_error_after_a_cache_miss_leads_to_reexecution()
     {
         StoreUncachedKey();
         var replies = new List<ReplyKind>();
 
-        await _executor.SubmitAsync(new PendingCommand([], arrivedAt: 1)
+        Run(new PendingCommand(key: default, arrivedAt: 1)
         {
             Execute = txn => replies.Add(HandlerLimits.Run(WriteIfMissing, txn, request: default).Kind),
         });
@@ -212,15 +250,13 @@ public sealed class CommandExecutorTests : IDisposable
     [InlineData(1, 0, "68FFFFFFFFFFFFFFFFFF01", "")] // A hash whose next field expires at -1.
     [InlineData(0, 0, "", "01")] // A short collection ID.
     [InlineData(0, 0, "", "00000000000000000000000000000003")] // The ID of the database catalog.
-    public async Task A_write_that_the_nodes_could_not_apply_is_rejected_before_it_is_queued(
+    public void A_write_that_the_nodes_could_not_apply_fails(
         int type, long expiresAtMs, string value, string deletedCollectionId)
     {
-        var command = new PendingCommand([], arrivedAt: 1) { Execute = Write };
+        var command = Run(Write);
 
-        await _executor.SubmitAsync(command);
-
-        Assert.IsType<WriteResult.Rejected>(command.Result);
-        Assert.Equal(0, _queue.QueuedCount);
+        Assert.NotNull(command.Failure);
+        Assert.False(command.IsExecuted);
 
         void Write(Transaction txn)
         {
@@ -234,83 +270,108 @@ public sealed class CommandExecutorTests : IDisposable
     }
 
     [Fact]
-    public async Task A_deferred_command_counts_toward_the_byte_limit_while_it_is_queued()
+    public void A_command_counts_toward_the_byte_limit_while_it_is_queued()
     {
-        await SubmitAsync("hot");
-        var deferred = await SubmitAsync("hot", requestBytes: 1 << 30);
-        Assert.False(deferred.IsExecuted);
+        for (var i = 0; i <= CommandQueue.MaxQueuedBytes / Limits.LargeBytes; i++)
+        {
+            Assert.Null(Submit("large", Limits.LargeBytes).Result);
+        }
 
-        Assert.IsType<WriteResult.Rejected>((await SubmitAsync("cold")).Result);
+        Assert.IsType<WriteResult.Rejected>(Submit("cold").Result);
 
         _queue.Dequeue();
-        Assert.Same(deferred, _queue.Dequeue());
-        Assert.Null((await SubmitAsync("cold")).Result);
+        Assert.Null(Submit("cold").Result);
     }
 
     [Fact]
-    public async Task The_commands_that_an_exclusive_execution_held_back_go_before_the_next_one()
+    public void The_commands_that_an_exclusive_execution_held_back_go_before_the_next_one()
     {
-        var scheduler = new CommandScheduler(
-            _queue, _executor, _runner, new(_clock), new(TimeProvider.System), _clock, _threads, TimeSpan.FromHours(1));
-        var nextExclusive = await SubmitAsync("next exclusive");
-        var exclusive = await SubmitAsync("exclusive");
-        Assert.Same(nextExclusive, Dequeue(scheduler));
-        Assert.Same(exclusive, Dequeue(scheduler));
-        OffloadExclusively(scheduler, exclusive);
-        OffloadExclusively(scheduler, nextExclusive);
-        Assert.Null(Dequeue(scheduler));
-        var held = await SubmitAsync("held");
-        Assert.Same(exclusive, Dequeue(scheduler));
-        var later = await SubmitAsync("later");
-        var change = new PendingCommand([], arrivedAt: 1) { UpdateSettings = settings => settings };
-        await _executor.SubmitAsync(change);
+        var nextExclusive = Submit("next exclusive");
+        var exclusive = Submit("exclusive");
+        Assert.Same(nextExclusive, Dequeue());
+        Assert.Same(exclusive, Dequeue());
+        OffloadExclusively(exclusive);
+        OffloadExclusively(nextExclusive);
+        Assert.Null(Dequeue());
+        var held = Submit("held");
+        Assert.Same(exclusive, Dequeue());
+        var later = Submit("later");
+        var change = new PendingCommand(key: default, arrivedAt: 1) { UpdateSettings = settings => settings };
+        _queue.Submit(change);
 
-        Assert.Null(scheduler.Dequeue(allowWaiting: true, allowBlocked: true, allowSettingsChange: false));
-        Assert.Same(change, Dequeue(scheduler));
-        Assert.Same(held, Dequeue(scheduler));
-        Assert.Null(Dequeue(scheduler));
-        Assert.Same(nextExclusive, Dequeue(scheduler));
-        Assert.Same(later, Dequeue(scheduler));
+        Assert.Null(_scheduler.Dequeue(allowWaiting: true, allowBlocked: true, allowSettingsChange: false));
+        Assert.Same(change, Dequeue());
+        Assert.Same(held, Dequeue());
+        Assert.Null(Dequeue());
+        Assert.Same(nextExclusive, Dequeue());
+        Assert.Same(later, Dequeue());
     }
 
     [Fact]
-    public async Task A_connection_that_has_yielded_gets_a_turn_before_the_next_exclusive_execution()
+    public void A_connection_that_has_yielded_gets_a_turn_before_the_next_exclusive_execution()
     {
-        var turns = new PipelineTurns(_clock);
-        var scheduler = new CommandScheduler(
-            _queue, _executor, _runner, turns, new(TimeProvider.System), _clock, _threads, TimeSpan.FromHours(1));
-        var yielded = new PendingCommand([], arrivedAt: 1) { Execute = _ => { }, Pipeline = new CommandPipeline() };
-        turns.Charge(yielded, PipelineTurns.Turn);
-        await _executor.SubmitAsync(yielded);
-        var exclusive = await SubmitAsync("exclusive");
-        Assert.Same(exclusive, Dequeue(scheduler));
-        OffloadExclusively(scheduler, exclusive);
-        turns.EndIteration();
+        var yielded = new PendingCommand(key: default, arrivedAt: 1)
+        {
+            Execute = _ => { },
+            Pipeline = new CommandPipeline(),
+        };
+        _turns.Charge(yielded, PipelineTurns.Turn);
+        _queue.Submit(yielded);
+        var exclusive = Submit("exclusive");
+        Assert.Same(exclusive, Dequeue());
+        OffloadExclusively(exclusive);
+        _turns.EndIteration();
 
-        Assert.Same(yielded, Dequeue(scheduler));
-        Assert.Null(Dequeue(scheduler));
-        Assert.Same(exclusive, scheduler.Exclusive);
+        Assert.Same(yielded, Dequeue());
+        Assert.Null(Dequeue());
+        Assert.Same(exclusive, _scheduler.Exclusive);
     }
 
-    private static PendingCommand? Dequeue(CommandScheduler scheduler) =>
-        scheduler.Dequeue(allowWaiting: true, allowBlocked: true, allowSettingsChange: true);
+    private PendingCommand? Dequeue() =>
+        _scheduler.Dequeue(allowWaiting: true, allowBlocked: true, allowSettingsChange: true);
 
-    private static void OffloadExclusively(CommandScheduler scheduler, PendingCommand command)
+    private CommandQueue CreateQueue(TimeProvider time) =>
+        new(new RaftLimits(), _store.State.LogTail, new(time), new(time), time, _threads);
+
+    private PendingCommand Run(Action<Transaction> handler) =>
+        Run(new PendingCommand(key: default, arrivedAt: 1) { Execute = handler });
+
+    // Takes a command through its runs, as the loop does.
+    private PendingCommand Run(PendingCommand command)
+    {
+        _queue.Submit(command);
+        while (Dequeue() is { IsExecuted: false, Failure: null })
+        {
+            if (command.Mode.IsOnLoop)
+            {
+                _executor.Execute(command, _clock.Elapsed);
+                _scheduler.Resume(command);
+            }
+            else
+            {
+                _scheduler.Offload(command, term: 1);
+            }
+        }
+
+        return command;
+    }
+
+    private void OffloadExclusively(PendingCommand command)
     {
         command.Interrupt(Interruption.OverBudget);
         command.Interrupt(Interruption.Conflict);
         command.Interrupt(Interruption.Conflict);
-        scheduler.Offload(command, term: 1);
+        _scheduler.Offload(command, term: 1);
     }
 
-    private async Task<PendingCommand> SubmitAsync(string key, long requestBytes = 0)
+    private PendingCommand Submit(string key, long requestBytes = 0)
     {
         var command = new PendingCommand(Encoding.UTF8.GetBytes(key), arrivedAt: 1)
         {
             Execute = _ => { },
             RequestBytes = requestBytes,
         };
-        await _executor.SubmitAsync(command);
+        _queue.Submit(command);
         return command;
     }
 
@@ -327,12 +388,20 @@ public sealed class CommandExecutorTests : IDisposable
     {
         public List<ExecutionMode> Workers { get; } = [];
 
+        /// <summary>Collects the work in place of running it; null to run it.</summary>
+        public List<Action>? Postponed { get; set; }
+
         public int WakeCount { get; private set; }
 
         public Task RunOnWorkerAsync(Action work, bool isLongRunning)
         {
             Workers.Add(isLongRunning ? ExecutionMode.Dedicated : ExecutionMode.ThreadPool);
-            work();
+            if (Postponed is null)
+            {
+                work();
+            }
+
+            Postponed?.Add(work);
             return Task.CompletedTask;
         }
 

@@ -27,7 +27,7 @@ public sealed class CommandRunnerTests : IDisposable
     {
         var runner = new CommandRunner(new ClusterTime(_time), threads: null!, maxRunTime: TimeSpan.FromSeconds(1));
         var iterations = 0;
-        var command = new PendingCommand([], arrivedAt: 1) { Execute = Work };
+        var command = new PendingCommand(key: default, arrivedAt: 1) { Execute = Work };
 
         var result = runner.Run(ref command, _store.BeginTransaction(), ExecutionMode.Dedicated);
 

@@ -9,7 +9,7 @@ public sealed class PipelineTurnsTests
     private readonly ManualTimestamps _time = new();
     private readonly ClusterTime _clock;
     private readonly PipelineTurns _turns;
-    private readonly PendingCommand _command = new([], arrivedAt: 1) { Pipeline = new CommandPipeline() };
+    private readonly PendingCommand _command = new(key: default, arrivedAt: 1) { Pipeline = new CommandPipeline() };
 
     public PipelineTurnsTests()
     {

@@ -62,7 +62,7 @@ public sealed class WriteWaitsTests
         Assert.Equal(["BulkLoad 1", "ExclusiveCommand 5"], _ended);
     }
 
-    private PendingCommand Arrive() => new([], _time.GetTimestamp());
+    private PendingCommand Arrive() => new(default, _time.GetTimestamp());
 
     private void Wait(int seconds) => _time.Advance(TimeSpan.FromSeconds(seconds));
 }

@@ -3,8 +3,8 @@ using KvStore.Resp;
 namespace KvStore.Node.ExactlyOnce;
 
 /// <summary>
-/// The RESP of a write's large reply, for the log. The executing thread encodes it, because that would take the
-/// replication loop too long. It refers to the largest values instead of copying them.
+/// The RESP of a write's large reply, for the log. The executing thread encodes it, so that a very large one does not
+/// hold the replication loop up. It refers to the largest values instead of copying them.
 /// </summary>
 internal sealed class EncodedReply : IBufferWriter<byte>, ISharingWriter
 {

@@ -186,7 +186,7 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
     private void Append(long position, in Reply reply, bool isResp3)
     {
         _wasUsed = true;
-        _latestPosition = position;
+        _latestPosition = Math.Max(_latestPosition, position);
         var start = _replies.WrittenCount;
         _replies.GetSpan(Receipt.ReplyHeaderBytes);
         _replies.Advance(Receipt.ReplyHeaderBytes);
@@ -250,6 +250,13 @@ internal sealed class ReceiptWriter(RelayAttempt attempt, MemoryAccount? account
     // write is in flight. That reply stays in the buffer for the next receipt.
     private ByteString TakeReceipt(long position, EncodedReply? ownReply)
     {
+        if (_latestPosition <= position)
+        {
+            var whole = Receipt.Encode(attempt.SessionId, position, Written, ownReply);
+            Truncate(0);
+            return whole;
+        }
+
         var written = Written;
         var taken = ArrayPool<byte>.Shared.Rent(written.Length);
         var takenBytes = 0;

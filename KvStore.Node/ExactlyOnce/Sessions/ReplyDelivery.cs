@@ -24,6 +24,9 @@ internal sealed class ReplyDelivery(TunnelStream stream, long startPosition, Fun
     /// <summary>The proxy has the replies up to this position.</summary>
     public long ReceivedPosition => startPosition + stream.Acknowledged;
 
+    /// <summary>Whether <see cref="Abandon"/> has been called.</summary>
+    public bool IsAbandoned => _isAbandoned;
+
     /// <summary>Notes that the replies up to a position are in the output, with their checkpoint.</summary>
     public void OnWritten(long position) => Volatile.Write(ref _writtenPosition, position);
 

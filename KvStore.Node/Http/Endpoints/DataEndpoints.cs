@@ -94,7 +94,7 @@ internal static class DataEndpoints
     }
 
     private static async Task<IResult> EditAsync(
-        HttpContext context, CommandExecutor executor, ClientPause pause, TimeProvider time)
+        HttpContext context, CommandQueue commands, ClientPause pause, TimeProvider time)
     {
         var database = Caller.Authenticate(context).SelectDatabase();
         if (context.Request.Headers.ContainsKey(ApiHeaders.IdempotencyKey))
@@ -121,8 +121,7 @@ internal static class DataEndpoints
             Trace = span?.Context ?? default,
             ClientClosed = context.RequestAborted,
         };
-        await executor.SubmitAsync(command);
-        var result = await command.Completion;
+        var result = await commands.RunAsync(command);
         span?.SetWriteOutcome(result);
         return result switch
         {
@@ -144,7 +143,7 @@ internal static class DataEndpoints
             {
                 txn.Select(database);
                 txn.Budget.RemainingReadBytes = ExecutionBudget.MaxLimitBytes;
-                txn.Caller = NoTouchCaller.Instance;
+                txn.IsNoTouch = true; // Looking at a key must not protect it from eviction.
                 page = read(txn);
             },
             ReadConsistency.Local);
@@ -169,15 +168,5 @@ internal static class DataEndpoints
             row.ExpiresAtMs == 0 ? null : row.ExpiresAtMs - txn.StartTimeMs,
             position.Index,
             new ShardPosition(position, txn.Catalog.Slots?.Self).ToETag());
-    }
-
-    // Looking at a key in the Data view must not protect it from eviction.
-    private sealed class NoTouchCaller : ICommandCaller
-    {
-        public static readonly NoTouchCaller Instance = new();
-
-        public bool IsNoTouch => true;
-
-        public string GetInfo(Transaction txn, IReadOnlySet<string> sections) => "";
     }
 }

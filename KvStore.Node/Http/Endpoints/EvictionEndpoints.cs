@@ -37,13 +37,12 @@ internal static class EvictionEndpoints
         await PausedWrites.HoldAsync(context, pause);
         _ = caller.Refresh();
         caller.Authorize("config", "SET"u8.ToArray());
-        var command = new PendingCommand(key: [], time.GetTimestamp())
+        var command = new PendingCommand(key: default, time.GetTimestamp())
         {
             Execute = txn => txn.SetEviction(changes),
             RequiresCommit = true,
         };
-        await replica.Executor.SubmitAsync(command);
-        return await command.Completion switch
+        return await replica.Commands.RunAsync(command) switch
         {
             WriteResult.Success or WriteResult.Unchanged => Describe(replica.Store.State),
             WriteResult.Unknown unknown => WriteProblems.Unknown(unknown, session: default),

@@ -15,7 +15,7 @@ namespace KvStore.Node.Http;
 /// the write quorum has acknowledged it. Other nodes reject the request and name the leader.
 /// </summary>
 internal sealed class WriteEndpoints(
-    CommandExecutor executor,
+    CommandQueue commands,
     ClientPause pause,
     ReplicationLoop loop,
     NodeStatus nodeStatus,
@@ -143,8 +143,7 @@ internal sealed class WriteEndpoints(
             RequestBytes = context.Request.ContentLength ?? 0,
             HasShortReply = request.Writes is [{ Value: null or { Length: < ShortValueBytes } }],
         };
-        await executor.SubmitAsync(command);
-        var result = await command.Completion;
+        var result = await commands.RunAsync(command);
         relayed?.OnCompleted(result, nodeStatus.Current.IsWritableLeader);
 
         var success = result as WriteResult.Success;
@@ -155,7 +154,7 @@ internal sealed class WriteEndpoints(
             return CreateSuccessResponse(context, success, request, sessionPosition, startedAt);
         }
 
-        var moved = result is WriteResult.Rejected ? context.FindLateRedirection(command.Key) : null;
+        var moved = result is WriteResult.Rejected ? context.FindLateRedirection(request.Writes[0].Key) : null;
         var problem = moved ?? CreateProblem(context, result, request, sessionPosition);
         return relayed is not null && result.NeedsAnotherLeader ? problem with { IsNotLeader = true } : problem;
     }

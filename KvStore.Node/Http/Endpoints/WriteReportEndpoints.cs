@@ -157,7 +157,7 @@ internal static class WriteReportEndpoints
 
     private static SlowWriteInfo DescribeSlowWrite(WriteTimeline timeline)
     {
-        var (text, base64) = timeline.Key is [] ? ("", null) : KeyEncoding.ToTextOrBase64(timeline.Key);
+        var (text, base64) = timeline.Key.IsEmpty ? ("", null) : KeyEncoding.ToTextOrBase64(timeline.Key.Span);
         var latency = ToSeconds(timeline.Latency);
         return new SlowWriteInfo(timeline.Position.Index, text, latency, timeline.TraceId) { KeyBase64 = base64 };
     }

@@ -15,6 +15,7 @@ internal sealed class CallRecorder(RedisConnection connection)
     private Command? _batchCommand;
     private int? _batchBucket;
     private long _batchCalls;
+    private long _batchTimedCalls; // A submitted command is counted at once, and timed with its reply.
     private long _batchTicks;
     private (int Hits, int Misses) _batchLookups;
     private long _replyBytes;
@@ -63,7 +64,7 @@ internal sealed class CallRecorder(RedisConnection connection)
     /// <summary>Leaves the current command untimed, because it waits for other nodes.</summary>
     public void SkipTiming() => _isCurrentUntimed = true;
 
-    /// <summary>Leaves the slow log to <see cref="RecordLateReply"/>, because the command may yet run.</summary>
+    /// <summary>Leaves the timing to <see cref="RecordLateReply"/>, because the command has yet to run.</summary>
     public void OnSubmitted() => _isCurrentSubmitted = true;
 
     /// <summary>Adds the key lookups of the current command to the batch.</summary>
@@ -76,15 +77,21 @@ internal sealed class CallRecorder(RedisConnection connection)
     /// <summary>Notes the reply to the current command, if it is known before the command is recorded.</summary>
     public void OnReply(in Reply reply) => _replyBytes = reply.CountEncodedBytes();
 
-    /// <summary>Logs an earlier command, which has been in flight, if it was slow or its reply is large.</summary>
+    /// <summary>Times and logs an earlier command, which has been in flight.</summary>
     public void RecordLateReply(Command? command, SubmittedCommand submitted, in Reply reply)
     {
-        if (command?.Has(CommandFlags.SkipMonitor) != false)
+        if (command is null)
         {
             return;
         }
 
         var microseconds = submitted.RunTime.TotalMicroseconds;
+        AddToBatch(command, microseconds);
+        if (command.Has(CommandFlags.SkipMonitor))
+        {
+            return;
+        }
+
         if (microseconds > _server.SlowLog.Threshold)
         {
             Log(_server.SlowLog, GetRequest(), (long)microseconds);
@@ -108,10 +115,11 @@ internal sealed class CallRecorder(RedisConnection connection)
             return;
         }
 
-        _server.Statistics.RecordCalls(_batchCommand, _batchCalls, _batchTicks, _batchBucket);
+        _server.Statistics.RecordCalls(_batchCommand, _batchCalls, _batchTicks, _batchBucket, _batchTimedCalls);
         _server.Statistics.RecordLookups(_batchLookups);
         _batchCommand = null;
         _batchCalls = 0;
+        _batchTimedCalls = 0;
         _batchTicks = 0;
         _batchLookups = default;
     }
@@ -143,9 +151,7 @@ internal sealed class CallRecorder(RedisConnection connection)
 
         var now = _server.Time.GetTimestamp();
         var isTimed = !command.Has(CommandFlags.Blocking) && !_isCurrentUntimed;
-        var ticks = isTimed ? now - StartedAt : 0;
-        var microseconds = ticks * _microsecondsPerTick;
-        int? bucket = isTimed ? LatencyHistogram.GetBucket((long)microseconds) : null;
+        var microseconds = isTimed ? (now - StartedAt) * _microsecondsPerTick : 0;
         StartedAt = now;
         if (_replyBytes >= _server.LargeReplyLog.Threshold && !command.Has(CommandFlags.SkipMonitor))
         {
@@ -157,15 +163,8 @@ internal sealed class CallRecorder(RedisConnection connection)
             return;
         }
 
-        if (!ReferenceEquals(_batchCommand, command) || bucket != _batchBucket)
-        {
-            ReportBatch();
-            _batchCommand = command;
-            _batchBucket = bucket;
-        }
-
+        AddToBatch(command, isTimed && !_isCurrentSubmitted ? microseconds : null);
         _batchCalls++;
-        _batchTicks += ticks;
         if (!command.Has(CommandFlags.Sentinel))
         {
             IsSentinelClient = false;
@@ -176,11 +175,7 @@ internal sealed class CallRecorder(RedisConnection connection)
             return;
         }
 
-        if (_isCurrentSubmitted)
-        {
-            connection.Replies.LastSubmitted?.CallTime = TimeSpan.FromMicroseconds(microseconds);
-        }
-        else if (microseconds > _server.SlowLog.Threshold)
+        if (!_isCurrentSubmitted && microseconds > _server.SlowLog.Threshold)
         {
             Log(_server.SlowLog, request, (long)microseconds);
         }
@@ -206,6 +201,20 @@ internal sealed class CallRecorder(RedisConnection connection)
             var line = MonitorLine.Create(request, nowMs, connection.Database, connection.RemoteAddress);
             _server.Monitors.Feed(line, connection.IsReader);
         }
+    }
+
+    private void AddToBatch(Command command, double? microseconds)
+    {
+        int? bucket = microseconds is null ? null : LatencyHistogram.GetBucket((long)microseconds);
+        if (!ReferenceEquals(_batchCommand, command) || bucket != _batchBucket)
+        {
+            ReportBatch();
+            _batchCommand = command;
+            _batchBucket = bucket;
+        }
+
+        _batchTimedCalls += microseconds is null ? 0 : 1;
+        _batchTicks += (long)((microseconds ?? 0) / _microsecondsPerTick);
     }
 
     // The primary endpoint stands for the leader, so it also shows the commands of the leader's own clients.

@@ -49,7 +49,7 @@ internal sealed class CallerEffects(MonitorFeed monitors, bool isReader) : ISide
         if (_monitorLines is not null)
         {
             monitors.Feed(_monitorLines.WrittenMemory, isReader);
-            _monitorLines = null; // A pooled transaction still refers to this object.
+            _monitorLines = null; // The command can outlive its reply.
         }
     }
 }

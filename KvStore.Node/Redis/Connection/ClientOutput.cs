@@ -6,17 +6,20 @@ namespace KvStore.Node.Redis;
 
 /// <summary>
 /// Sends one client's replies, pub/sub messages and invalidations. Only the client's request loop and the handlers
-/// that it runs may use it.
+/// that it runs may use it, unless a member says otherwise.
 /// </summary>
 internal sealed class ClientOutput(RedisConnection connection)
 {
     private const int SendThresholdBytes = 64 << 10;
+
+    private static readonly TimeSpan CloseCheckInterval = TimeSpan.FromMilliseconds(100);
 
     private readonly ReplyQueue _replies = connection.Replies;
     private readonly ServerStatistics _statistics = connection.Server.Statistics;
     private readonly Lock _writingGate = new();
     private MemoryCharge _writing = new(connection.Account, MemoryUse.Writing);
     private Task _reading = Task.CompletedTask; // Completes when the client has read enough of its output.
+    private TaskCompletionSource? _sent; // Completes with the next send, for WaitForRoomAsync.
 
     /// <summary>
     /// Whether the client's next request must wait, because it has too much unread output. The end of that wakes the
@@ -42,6 +45,39 @@ internal sealed class ClientOutput(RedisConnection connection)
                 _writing.Set(_writing.Bytes + replyBytes);
             }
         }
+    }
+
+    /// <summary>
+    /// Returns whether a pipelined command must not run yet, because earlier replies take too much memory. Nobody knows
+    /// the size of a reply when its request is read, so the replication loop has to ask. Thread-safe.
+    /// </summary>
+    /// <param name="queuePosition">How many replies precede that of the command.</param>
+    public bool MustHoldBack(long queuePosition) =>
+        (IsBackedUp || (_replies.HasLargeReplies && _replies.DequeuedTotal < queuePosition))
+        && connection is { IsCloseRequested: false, IsAbandoned: false, IsDisposed: false }
+        && connection.Relay?.Delivery.IsAbandoned != true
+        && connection.Server.Status.IsWritableLeader;
+
+    /// <summary>Waits while <see cref="MustHoldBack"/>. Any thread may call it, for one command at a time.</summary>
+    public async Task WaitForRoomAsync(long queuePosition)
+    {
+        connection.ReadAhead(isEnabled: true); // A client may send its whole pipeline before it reads.
+        while (true)
+        {
+            var sent = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            Interlocked.Exchange(ref _sent, sent);
+            if (!MustHoldBack(queuePosition))
+            {
+                break;
+            }
+
+            await (IsBackedUp ? _reading : sent.Task)
+                .WaitAsync(CloseCheckInterval, connection.Server.Time)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        _sent = null;
+        connection.ReadAhead(isEnabled: false);
     }
 
     /// <summary>Writes the buffered pub/sub messages. Call only between two replies.</summary>
@@ -131,6 +167,7 @@ internal sealed class ClientOutput(RedisConnection connection)
         if (bytes == 0)
         {
             OnWritten(); // CLIENT REPLY may have suppressed the reply.
+            _sent?.TrySetResult();
             return;
         }
 
@@ -148,6 +185,8 @@ internal sealed class ClientOutput(RedisConnection connection)
             _reading = connection.Account.WaitForClientAsync(reading);
             _reading.GetAwaiter().UnsafeOnCompleted(connection.Wake);
         }
+
+        _sent?.TrySetResult();
     }
 
     private void OnWritten()
@@ -177,6 +216,8 @@ internal sealed class ClientOutput(RedisConnection connection)
                 await Task.Yield();
             }
         }
+
+        connection.Calls.ReportBatch();
     }
 
     // Invalidations go through the reply queue, so that they follow every reply that may contain a value from before

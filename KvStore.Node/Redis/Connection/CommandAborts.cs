@@ -8,20 +8,26 @@ namespace KvStore.Node.Redis;
 internal sealed class CommandAborts(RedisConnection connection)
 {
     private const int MaxStepsWhileStopping = 1_000_000; // About a second, for which a shutdown can wait.
+    private const string KilledError = "ERR The client was killed. Nothing was changed.";
     private const string StoppingError = "TRYAGAIN The node is stopping. Nothing was changed.";
 
     // On a busy machine the steps can take so long that the connection is closed before it has the error.
     private static readonly TimeSpan MaxShutdownDelay = TimeSpan.FromSeconds(1);
 
     private volatile bool _isHandingOver;
+    private volatile bool _hasAbortedForKill;
     private long _shutdownTimestamp;
+
+    /// <summary>The reply to the commands behind one that a kill has ended, which must not run; else null.</summary>
+    public Reply? Refusal => _hasAbortedForKill ? Reply.Error(KilledError) : default(Reply?);
 
     /// <inheritdoc cref="ICommandCaller.ThrowIfAborted"/>
     public void ThrowIfAborted(long steps)
     {
         if (connection.IsKilled)
         {
-            throw new ExecutionAbortedException("ERR The client was killed. Nothing was changed.");
+            _hasAbortedForKill = true;
+            throw new ExecutionAbortedException(KilledError);
         }
 
         // Each move would otherwise leave another copy of a runaway script behind.

@@ -8,6 +8,9 @@ internal interface IPendingReply
     /// <summary>A task that completes when the replication loop has produced a result.</summary>
     Task Completion { get; }
 
+    /// <summary>Whether <see cref="Completion"/> has completed.</summary>
+    bool IsPublished { get; }
+
     /// <summary>The memory that the reply counts for in the connection's <see cref="ReplyQueue"/>.</summary>
     long Bytes { get; }
 
@@ -19,6 +22,9 @@ internal interface IPendingReply
     /// leader of a term, and that could not be confirmed before the term ended. Null if there is no such reply.
     /// </summary>
     (long Term, Reply Reply)? Unconfirmed { get; }
+
+    /// <summary>Calls back on any thread, once the reply <see cref="IsPublished"/>.</summary>
+    void WhenPublished(Action callback);
 
     /// <summary>Waits for the result, and returns the reply for the client.</summary>
     /// <exception cref="ExactlyOnce.LeadershipLostException">

@@ -118,7 +118,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// <summary>The client library's name, set by <c>CLIENT SETINFO</c>.</summary>
     public string LibraryName { get; set; } = "";
 
-    /// <inheritdoc/>
+    /// <summary>Whether the client has sent <c>CLIENT NO-TOUCH ON</c>.</summary>
     public bool IsNoTouch { get; set; }
 
     /// <summary>Whether the client has sent <c>CLIENT CAPA redirect</c>.</summary>
@@ -256,6 +256,9 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// <summary>Whether <see cref="RequestClose"/> has been called.</summary>
     public bool IsCloseRequested => _isCloseRequested;
 
+    /// <summary>Whether the connection has ended. Its commands can still be in flight.</summary>
+    public bool IsDisposed { get; private set; }
+
     /// <summary>Whether <see cref="Kill"/> has been called.</summary>
     public bool IsKilled => _isKilled;
 
@@ -363,9 +366,12 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     }
 
     /// <summary>Runs a handler on behalf of this client, subject to the <see cref="HandlerLimits"/>.</summary>
-    public Reply RunHandler(DataHandler handler, Transaction txn, Arguments request, int database)
+    /// <param name="isNoTouch">What <see cref="IsNoTouch"/> was when the request arrived; null for what it is.</param>
+    public Reply RunHandler(
+        DataHandler handler, Transaction txn, Arguments request, int database, bool? isNoTouch = null)
     {
         txn.Caller = this;
+        txn.IsNoTouch = isNoTouch ?? IsNoTouch;
         txn.Select(database);
         return HandlerLimits.Run(handler, txn, request);
     }
@@ -375,8 +381,19 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// sequences no commands, it waits for those instead, and then reads the visible state.
     /// </summary>
     /// <returns>A task that completes when the client's next command may start.</returns>
-    public ValueTask SubmitAsync(SubmittedCommand command) =>
-        command.CanSubmit ? Replies.SubmitAsync(command) : RunInOrderAsync(command);
+    public ValueTask SubmitAsync(SubmittedCommand command)
+    {
+        if (!command.CanSubmit)
+        {
+            return RunInOrderAsync(command);
+        }
+
+        Replies.Submit(command);
+        return ValueTask.CompletedTask;
+    }
+
+    /// <inheritdoc cref="ConnectionExtensions.ReadAhead"/>
+    public void ReadAhead(bool isEnabled) => _transport.ReadAhead(isEnabled);
 
     /// <summary>
     /// Returns the leader's ID if this node is a follower that may run the client's scripts itself, or else null.
@@ -550,11 +567,11 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
                 break;
             }
 
-            _transport.ReadAhead(isEnabled: true);
+            ReadAhead(isEnabled: true);
             await woken;
         }
 
-        _transport.ReadAhead(isEnabled: false);
+        ReadAhead(isEnabled: false);
     }
 
     /// <summary>
@@ -609,6 +626,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     /// </summary>
     public async ValueTask DisposeAsync()
     {
+        IsDisposed = true;
         if (Memory.HasLargeSession)
         {
             await Task.Yield();
@@ -659,7 +677,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     // pipelined, so that is received too.
     private async Task PushUntilAsync(Task unblocked)
     {
-        _transport.ReadAhead(isEnabled: true);
+        ReadAhead(isEnabled: true);
         var hasWaited = false;
         while (!unblocked.IsCompleted && (Subscriber is not null || Tracking is not null || Relay is not null))
         {
@@ -678,6 +696,6 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         }
 
         await unblocked.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        _transport.ReadAhead(isEnabled: false);
+        ReadAhead(isEnabled: false);
     }
 }

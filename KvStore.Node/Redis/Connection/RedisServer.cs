@@ -20,6 +20,7 @@ internal sealed record RedisServer(
     NodeStatus Node,
     NodeStore Store,
     CommandExecutor Executor,
+    CommandQueue Queue,
     ClientPause Pause,
     AttemptFences Fences,
     ReadExecutor Reads,

@@ -46,7 +46,7 @@ internal sealed class ReplyQueue(
 
     private readonly Queue<PendingReply> _pending = new();
     private RelayedSession? _relay;
-    private Task? _awaitedCompletion;
+    private long _awaitedNumber = -1; // The DequeuedTotal at which the oldest reply was last awaited.
     private long _pendingBytes;
     private long _heldBytes;
     private MemoryCharge _charge = new(account, MemoryUse.Commands);
@@ -65,26 +65,23 @@ internal sealed class ReplyQueue(
     /// <summary>Keeps the client's submitted commands in order on the replication loop.</summary>
     public CommandPipeline Pipeline { get; } = new();
 
-    /// <summary>The newest command that is in flight; null if there is none.</summary>
-    public SubmittedCommand? LastSubmitted { get; private set; }
-
     /// <summary>Whether a command is in flight, or a reply is queued behind one.</summary>
     public bool HasPending => _pending.Count > 0;
 
     /// <summary>Whether a command is in flight that a read of the visible state could overtake.</summary>
     public bool HasSubmitted => _submittedCount > 0;
 
-    /// <summary>
-    /// Whether the connection must stop executing requests. That bounds its memory, and keeps later
-    /// commands from overtaking a long-running one.
-    /// </summary>
+    /// <summary>Whether the connection must stop reading requests, which bounds its memory.</summary>
     public bool IsFull => _pending.Count > 0
         && ((Exceeds(factor: 1) && Exceeds(WindowFactor))
-            || account.MustWait(_heldBytes + Volatile.Read(ref _executedReplyBytes))
-            || LastSubmitted?.IsLongRunning == true);
+            || account.MustWait(_heldBytes + Volatile.Read(ref _executedReplyBytes)));
+
+    /// <summary>Whether the commands that have run hold so much that no further one should. Thread-safe.</summary>
+    public bool HasLargeReplies => Volatile.Read(ref _executedReplyBytes) is > 0 and var bytes
+        && (bytes >= WindowFactor * MaxPendingBytes || account.MustWait(bytes));
 
     /// <summary>Whether the oldest pending reply can be written.</summary>
-    public bool HasReady => _pending.Count > 0 && OldestCompletion.IsCompleted;
+    public bool HasReady => _pending.TryPeek(out var oldest) && oldest.Command?.IsPublished != false;
 
     /// <summary>A task that completes when the oldest pending reply can be written.</summary>
     public Task OldestCompletion =>
@@ -157,14 +154,13 @@ internal sealed class ReplyQueue(
     public void Add(IPendingReply pending) => Enqueue(pending, reply: default, _suppressedCommands > 0, pending.Bytes);
 
     /// <summary>Submits a command to the replication loop, and reserves the position of its reply.</summary>
-    /// <returns>A task that completes when the client's next command may start.</returns>
-    public ValueTask SubmitAsync(SubmittedCommand command)
+    public void Submit(SubmittedCommand command)
     {
-        LastSubmitted = command;
+        command.QueuePosition = QueuedTotal;
         _submittedCount++;
         calls.OnSubmitted();
         Add(command);
-        return new ValueTask(command.SubmitAsync());
+        command.Submit();
     }
 
     /// <summary>Writes the oldest pending reply, waiting for it if necessary.</summary>
@@ -177,11 +173,6 @@ internal sealed class ReplyQueue(
         _heldBytes -= oldest.HeldBytes;
         UpdateCharge();
         _submittedCount -= command is SubmittedCommand ? 1 : 0;
-        if (command == LastSubmitted)
-        {
-            LastSubmitted = null; // An idle connection must not keep its last request and reply alive.
-        }
-
         try
         {
             if (command is not null)
@@ -219,16 +210,19 @@ internal sealed class ReplyQueue(
     /// <summary>Arranges to wake the connection when the oldest pending reply, if any, can be written.</summary>
     public void WakeWhenReady()
     {
-        if (_pending.Count == 0)
+        if (_awaitedNumber == DequeuedTotal || !_pending.TryPeek(out var oldest))
         {
             return;
         }
 
-        var completion = OldestCompletion;
-        if (completion != _awaitedCompletion)
+        _awaitedNumber = DequeuedTotal;
+        if (oldest.Command is { } command)
         {
-            _awaitedCompletion = completion;
-            completion.GetAwaiter().UnsafeOnCompleted(wakeConnection);
+            command.WhenPublished(wakeConnection);
+        }
+        else
+        {
+            wakeConnection();
         }
     }
 

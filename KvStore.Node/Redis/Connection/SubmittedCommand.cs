@@ -12,33 +12,32 @@ using KvStore.Transport;
 namespace KvStore.Node.Redis;
 
 /// <summary>
-/// A Redis command on its way through the replication loop. Wraps the request as a <see cref="PendingCommand"/>, and
+/// A Redis command on its way through the replication loop. Runs the request's handler there, and
 /// translates the resulting <see cref="WriteResult"/> into a reply.
 /// </summary>
-internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
+internal sealed class SubmittedCommand : PendingCommand, IPendingReply, IRelayedCommand
 {
     private readonly RedisConnection _connection;
     private readonly DataHandler _handler;
     private readonly Arguments _request;
     private readonly bool _isRedirected; // Whether a follower replies with REDIRECT in place of READONLY.
     private readonly int _database;
-    private readonly bool _isWrite;
     private readonly bool _isResp3;
+    private readonly bool _isNoTouch;
     private readonly (long Start, long End) _relayedRequest; // Its positions, if a proxy has sent it.
     private readonly Activity? _span;
-    private readonly PendingCommand _pending;
     private Reply _reply; // From the most recent execution.
     private bool _hasLargeReply;
     private (int Hits, int Misses) _lookups;
     private MemoryCharge _replyCharge;
     private StrongBox<Reply>? _unblockReply; // Set once: by Unblock, or when it is too late for that.
 
-    /// <summary>Prepares the command for <see cref="SubmitAsync"/>.</summary>
+    /// <summary>Prepares the command for <see cref="Submit"/>.</summary>
     /// <param name="key">The first key; empty if there is none.</param>
     /// <param name="request">A copy of the request that outlives the connection's receive buffer.</param>
     /// <param name="bytes">The memory that the request and its reply occupy while the command is in flight.</param>
     /// <param name="isExpensive">Whether the command starts on a dedicated thread even if its request is small.</param>
-    /// <param name="runsInOrder">See <see cref="PendingCommand.RunsInOrder"/>. The request must be small.</param>
+    /// <param name="runsInOrder">See <see cref="PendingCommand.RunsInOrder"/>.</param>
     /// <param name="wait">
     /// The keys to block on while the handler returns a null reply, and the type that wakes it; null not to block.
     /// </param>
@@ -53,52 +52,54 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         bool isExpensive = false,
         bool runsInOrder = false,
         (IEnumerable<ReadOnlyMemory<byte>> Keys, DataType? Type)? wait = null)
+        : base(key, connection.Server.Time.GetTimestamp())
     {
         _connection = connection;
         _handler = handler;
         _request = request;
         _database = connection.Database;
-        _isWrite = isWrite;
         _isRedirected = connection is { FollowsRedirects: true, Server.Shards: null }
             && name is not ("acl" or "config");
         _isResp3 = connection.Replies.IsResp3;
+        _isNoTouch = connection.IsNoTouch;
         _relayedRequest = connection.Relay?.CurrentRequest ?? default;
         _replyCharge = new MemoryCharge(connection.Account, MemoryUse.Commands);
         RequestMemoryBytes = request.MemoryBytes;
         _span = isWrite ? CommandSpan.Start(connection, name, key.Span) : null;
-        _pending = new PendingCommand(key.ToArray(), connection.Server.Time.GetTimestamp())
+        KeyHash = StoredKey.Hash(connection.Server.Visible.Catalog.GetNamespace(_database), key.Span);
+        IsReadOnly = !isWrite;
+        IsExpensive = isExpensive || request.ByteCount > Limits.LargeBytes;
+        RunsInOrder = runsInOrder;
+        RequestBytes = bytes;
+        Pipeline = connection.Replies.Pipeline;
+        Relayed = connection.Relay is null ? null : this;
+        Trace = _span?.Context ?? default;
+        ClientClosed = connection.Disconnected;
+        RequiresCommit = true; // A Redis reply cannot express that a write is not yet committed.
+        AllowsLeaseRead = true;
+        if (isWrite && connection.Tracking is { } tracking)
         {
-            Execute = Execute,
-            IsReadOnly = !isWrite,
-            IsExpensive = isExpensive || request.ByteCount > Limits.LargeBytes,
-            RunsInOrder = runsInOrder,
-            RequestBytes = bytes,
-            Pipeline = connection.Replies.Pipeline,
-            Relayed = connection.Relay is null ? null : this,
-            Trace = _span?.Context ?? default,
-            ClientClosed = connection.Disconnected,
-            RequiresCommit = true, // A Redis reply cannot express that a write is not yet committed.
-            AllowsLeaseRead = true,
-            Writer = isWrite && connection.Tracking is { } tracking
-                ? new TrackedWrite(tracking, connection.Invalidations.BeginWrite(), tracking.IsNoLoop)
-                : null,
-            BlockingKeys = wait?.Keys.Select(blockingKey => new DatabaseKey(_database, blockingKey.ToArray())).ToList(),
-            BlockingType = wait?.Type,
-        };
+            Writer = new TrackedWrite(tracking, connection.Invalidations.BeginWrite(), tracking.IsNoLoop);
+        }
+
+        if (wait is var (keys, type))
+        {
+            BlockingKeys = CopyKeys(_database, keys);
+            BlockingType = type;
+        }
     }
 
-    public Task Completion => _pending.Completion;
+    Task IPendingReply.Completion => Completion;
 
-    public long Bytes => _pending.RequestBytes;
+    public long Bytes => RequestBytes;
+
+    public override long ReplyBytes => _replyCharge.Bytes;
+
+    /// <summary>How many replies the connection has to write before this one; null if it does not pipeline.</summary>
+    public long? QueuePosition { private get; set; }
 
     /// <summary>The request; empty if the handler has no use for it.</summary>
     public Arguments Request => _request;
-
-    /// <summary>How long the command has kept its connection busy, as by running on that thread.</summary>
-    public TimeSpan CallTime { private get; set; }
-
-    /// <summary>How long a completed command has taken to run, on its connection's thread or on another.</summary>
-    public TimeSpan RunTime => _pending.RunTime > CallTime ? _pending.RunTime : CallTime;
 
     /// <summary>The memory that the request occupies.</summary>
     public long RequestMemoryBytes { private get; init; }
@@ -118,11 +119,8 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     /// <remarks>A large request stays with <see cref="ClientMemory"/>, which has reserved its memory.</remarks>
     public long HeldBytes => RequestMemoryBytes > Limits.LargeBytes ? 0 : RequestMemoryBytes;
 
-    /// <summary>Whether the command executes on a dedicated thread, where later commands could overtake it.</summary>
-    public bool IsLongRunning => _pending.Mode.IsOnDedicatedThread;
-
     /// <summary>False for a read while this node sequences no commands, but can still read its visible state.</summary>
-    public bool CanSubmit => _isWrite || _connection.Server is { Status.IsWritableLeader: true, IsStopping: false };
+    public bool CanSubmit => !IsReadOnly || _connection.Server is { Status.IsWritableLeader: true, IsStopping: false };
 
     /// <summary>
     /// Whether a blocking command has completed only because it wrote something, has found nothing to return, and has
@@ -131,25 +129,24 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     public bool MustBlockAgain { get; private set; }
 
     /// <summary>Whether the command has completed with a log entry, so that it may have taken effect.</summary>
-    public bool IsLogged => _pending.Result is WriteResult.Logged;
+    public bool IsLogged => Result is WriteResult.Logged;
 
     /// <summary>Whether the command is waiting for its keys. The answer can be out of date on another thread.</summary>
-    public bool IsBlocked => _pending.State == CommandState.Blocked;
+    public bool IsBlocked => State == CommandState.Blocked;
 
     ReceiptWriter IRelayedCommand.Receipts => _connection.Relay!.Receipts;
 
     public (long Term, Reply Reply)? Unconfirmed =>
-        _pending.Result is WriteResult.NotLeader { UnchangedInTerm: { } term } ? (term, _reply) : null;
+        Result is WriteResult.NotLeader { UnchangedInTerm: { } term } ? (term, _reply) : null;
 
     private bool HasWrittenWithoutResult =>
-        _pending is { BlockingKeys: not null, HasEmptyResult: true, Result: WriteResult.Success };
+        this is { BlockingKeys: not null, HasEmptyResult: true, Result: WriteResult.Success };
 
     /// <summary>Returns whether the command has completed with a committed log entry of a term.</summary>
-    public bool HasCommittedIn(long term) => _pending.Result is WriteResult.Success success && success.Term == term;
+    public bool HasCommittedIn(long term) => Result is WriteResult.Success success && success.Term == term;
 
     /// <summary>Submits the command to the replication loop.</summary>
-    /// <returns>A task that completes when the client's next command may execute.</returns>
-    public Task SubmitAsync() => _connection.Server.Executor.SubmitAsync(_pending);
+    public void Submit() => _connection.Server.Queue.Submit(this);
 
     /// <summary>Executes the command and waits for its reply, for a caller that has no other in flight.</summary>
     public async Task<Reply> RunAsync()
@@ -164,7 +161,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
             return await _connection.Reads.ReadAsync(_handler, _request);
         }
 
-        await SubmitAsync();
+        Submit();
         var reply = await GetReplyAsync();
         await Task.Yield(); // The completing thread has other clients' replies to send.
         return reply;
@@ -175,38 +172,73 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     /// <returns>False if the call has no effect, because the command has ended or has been stopped before.</returns>
     public bool Unblock(Reply reply)
     {
-        if ((Completion.IsCompleted && !HasWrittenWithoutResult) || !TrySetUnblockReply(reply))
+        if ((IsPublished && !HasWrittenWithoutResult) || !TrySetUnblockReply(reply))
         {
             return false;
         }
 
         // The loop may take the caller's next write before the posted action.
-        _pending.CancelBlocking();
-        _connection.Server.Loop.Post(replica => replica.CancelBlocking(_pending));
+        CancelBlocking();
+        _connection.Server.Loop.Post(replica => replica.CancelBlocking(this));
         return true;
     }
 
     /// <summary>Executes the command again if it is blocked, as if its key had been written. Thread-safe.</summary>
-    public void RetryIfBlocked() => _connection.Server.Loop.Post(replica => replica.Commands.Blocked.Retry(_pending));
+    public void RetryIfBlocked() => _connection.Server.Loop.Post(replica => replica.Commands.Blocked.Retry(this));
 
-    public async ValueTask<Reply> GetReplyAsync()
+    public ValueTask<Reply> GetReplyAsync() => IsPublished && Writer is null ? new(TakeReply()) : WaitForReplyAsync();
+
+    // Nothing is charged to a connection that has ended, and nothing would take its replies.
+    public override void OnSequenced()
     {
-        var result = await _pending.Completion;
-        if (_pending.Writer is TrackedWrite write)
+        if (_connection.IsDisposed)
+        {
+            DiscardReply();
+        }
+    }
+
+    public override bool StartWaitingForClient()
+    {
+        if (QueuePosition is not { } position || !_connection.Output.MustHoldBack(position))
+        {
+            return false;
+        }
+
+        QueuePosition = null; // It waits only once.
+        WaitForClient(position);
+        return true;
+    }
+
+    private static List<DatabaseKey> CopyKeys(int database, IEnumerable<ReadOnlyMemory<byte>> keys) =>
+        [.. keys.Select(key => new DatabaseKey(database, key.ToArray()))];
+
+    private void WaitForClient(long position) => _connection.Output.WaitForRoomAsync(position).GetAwaiter()
+        .UnsafeOnCompleted(() => _connection.Server.Loop.Post(replica => replica.EndWait(this)));
+
+    private async ValueTask<Reply> WaitForReplyAsync()
+    {
+        await Completion;
+        if (Writer is TrackedWrite write)
         {
             await (IsLogged ? _connection.Server.Tracking.CatchUpAsync() : Task.CompletedTask);
             _connection.Invalidations.OnAnswered(write.Number);
         }
 
+        return TakeReply();
+    }
+
+    private Reply TakeReply()
+    {
+        var result = Result!;
         MustBlockAgain = HasWrittenWithoutResult && TrySetUnblockReply(_reply);
-        if (MustBlockAgain && _pending.Writer is not null)
+        if (MustBlockAgain && Writer is not null)
         {
             _connection.Invalidations.ReleaseOwn();
         }
 
         _connection.Output.OnWriting(_replyCharge.Bytes);
         TryChargeReply(0);
-        if (_isWrite)
+        if (!IsReadOnly)
         {
             RecordWrite(result);
         }
@@ -216,7 +248,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
             ThrowIfLeadershipLost(relay, result);
         }
 
-        if (!_isWrite)
+        if (IsReadOnly)
         {
             _connection.Server.Statistics.RecordLookups(_lookups);
         }
@@ -224,10 +256,10 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         return CreateReply(result);
     }
 
-    public void DiscardReply()
+    public override void DiscardReply()
     {
         _reply = default;
-        _pending.LargeReply = null;
+        LargeReply = null;
         TryChargeReply(0);
     }
 
@@ -240,13 +272,18 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
             return false;
         }
 
+        WaitForProxy(relay, position);
+        return true;
+    }
+
+    private void WaitForProxy(RelayedSession relay, long position)
+    {
         var waiting = relay.Delivery.WaitAsync(position).GetAwaiter();
         waiting.UnsafeOnCompleted(() => _connection.Server.Loop.Post(replica =>
         {
             relay.Receipts.IsFenced |= !waiting.GetResult();
-            replica.OnProxyReady(_pending);
+            replica.EndWait(this);
         }));
-        return true;
     }
 
     ByteString IRelayedCommand.CreateReceipt()
@@ -254,9 +291,9 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         var receipts = _connection.Relay!.Receipts;
 
         // A blocking command can write, and still have to wait. It is then executed again after a failover.
-        var blocksAgain = _pending is { HasEmptyResult: true, BlockingKeys: not null };
+        var blocksAgain = this is { HasEmptyResult: true, BlockingKeys: not null };
         return blocksAgain ? receipts.CreateReceipt(_relayedRequest.Start)
-            : _hasLargeReply ? receipts.CreateReceipt(_relayedRequest.End, _pending.LargeReply)
+            : _hasLargeReply ? receipts.CreateReceipt(_relayedRequest.End, LargeReply)
             : receipts.CreateReceipt(_relayedRequest.End, _reply, _isResp3);
     }
 
@@ -277,7 +314,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     private Reply CreateReply(WriteResult result)
     {
         // A read must not run again here, where it would see the client's later writes.
-        if (!_isWrite)
+        if (IsReadOnly)
         {
             return result switch
             {
@@ -291,7 +328,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         return result switch
         {
             WriteResult.Success or WriteResult.Unchanged =>
-                _pending.HasEmptyResult ? _unblockReply?.Value ?? _reply : _reply,
+                HasEmptyResult ? _unblockReply?.Value ?? _reply : _reply,
             WriteResult.Unknown unknown => Reply.Error(
                 $"UNKNOWN {unknown.ReplicatedTo} of {unknown.WriteQuorum} followers have acknowledged the write, "
                 + $"which may or may not take effect. {unknown.Reason}"),
@@ -309,19 +346,19 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         };
     }
 
-    private void Execute(Transaction txn)
+    protected override void Run(Transaction txn)
     {
         DiscardReply();
-        _reply = _connection.RunHandler(_handler, txn, _request, _database);
+        _reply = _connection.Aborts.Refusal ?? _connection.RunHandler(_handler, txn, _request, _database, _isNoTouch);
 
         // The command has its place in the order of writes, so it cannot wait for memory.
         var bytes = _reply.EstimateMemoryBytes();
         _hasLargeReply =
-            bytes > ReceiptWriter.MaxReplyBytes && txn.Budget.WriteCount > 0 && _pending.Relayed is not null;
+            bytes > ReceiptWriter.MaxReplyBytes && txn.Budget.WriteCount > 0 && Relayed is not null;
         if (_hasLargeReply)
         {
-            _pending.LargeReply = new EncodedReply(_reply, _isResp3);
-            bytes += _pending.LargeReply.CopiedBytes;
+            LargeReply = new EncodedReply(_reply, _isResp3);
+            bytes += LargeReply.CopiedBytes;
         }
 
         var isCharged = TryChargeReply(bytes + CallerEffects.GetMemoryBytes(txn));
@@ -333,14 +370,14 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
         if (!isCharged && !TryChargeReply(bytes))
         {
             txn.Rollback();
-            _pending.LargeReply = null;
+            LargeReply = null;
             _reply = Reply.Error(ClientMemory.DescribeShortage(_connection.Server.Memory, "The reply", bytes));
         }
 
         _lookups = txn.Lookups;
-        _pending.HasEmptyResult = _reply.Kind is ReplyKind.Null or ReplyKind.NullArray;
-        _pending.HasShortReply = _isWrite
-            && _pending.Writer is null // Any number of invalidations can follow the reply.
+        HasEmptyResult = _reply.Kind is ReplyKind.Null or ReplyKind.NullArray;
+        HasShortReply = !IsReadOnly
+            && Writer is null // Any number of invalidations can follow the reply.
             && _reply.Kind is ReplyKind.Status or ReplyKind.Integer or ReplyKind.Null;
     }
 
@@ -385,7 +422,7 @@ internal sealed class SubmittedCommand : IPendingReply, IRelayedCommand
     {
         var server = _connection.Server;
         var success = result as WriteResult.Success;
-        var duration = server.Time.GetElapsedTime(_pending.ArrivedAt);
+        var duration = server.Time.GetElapsedTime(ArrivedAt);
         server.Metrics.RecordWrite(result.Outcome, duration, success?.Lag ?? default);
         _span?.SetWriteOutcome(result);
         _span?.Dispose();

@@ -14,11 +14,15 @@ internal sealed class UnconfirmedRead(
 {
     public Task Completion => confirmation;
 
+    public bool IsPublished => confirmation.IsCompleted;
+
     public long Bytes { get; } = reply.EstimateMemoryBytes();
 
     public long HeldBytes => Bytes;
 
     public (long Term, Reply Reply)? Unconfirmed => leaderTerm is { } term ? (term, reply) : null;
+
+    public void WhenPublished(Action callback) => confirmation.GetAwaiter().UnsafeOnCompleted(callback);
 
     public async ValueTask<Reply> GetReplyAsync()
     {

@@ -66,7 +66,7 @@ internal static class BlockingExecution
             submitted = new SubmittedCommand(
                 connection, command.Name, isWrite: true, key, handler, request, wait: (wait.Keys, wait.Type));
             connection.BlockedCommand = submitted;
-            await submitted.SubmitAsync();
+            submitted.Submit();
             if (connection.IsKilled)
             {
                 submitted.Unblock(Reply.NullArray); // The kill may have come before there was a command to unblock.

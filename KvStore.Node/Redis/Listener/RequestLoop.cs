@@ -148,7 +148,6 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                     throw new LeadershipLostException();
                 }
 
-                PrefetchKeysIfDue(unread, count);
                 if (ShouldYieldBefore(request))
                 {
                     await Task.Yield();
@@ -168,6 +167,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                 }
 
                 _stages.Finish(request);
+                PrefetchKeysIfDue(unread, count);
                 await ReleaseRequestAsync(_requestEnd - requestStart);
                 if (HasTooManyReplies)
                 {
@@ -381,7 +381,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
     private void PrefetchKeysIfDue(in ReadOnlySequence<byte> unread, int requestCount)
     {
-        if (!unread.IsEmpty && requestCount % KeySource.MaxPrefetchCount == 0)
+        if (!unread.IsEmpty && requestCount % KeySource.MaxPrefetchCount == 0 && !_replies.HasSubmitted)
         {
             PrefetchKeys(unread.FirstSpan);
         }

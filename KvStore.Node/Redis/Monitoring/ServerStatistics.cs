@@ -111,8 +111,9 @@ internal sealed class ServerStatistics : IDisposable
     }
 
     /// <summary>Records calls of a command and their total duration in timestamp ticks.</summary>
-    /// <param name="bucket">The <see cref="LatencyHistogram"/> bucket of each call; null if they are untimed.</param>
-    public void RecordCalls(Command command, long calls, long ticks, int? bucket)
+    /// <param name="bucket">The <see cref="LatencyHistogram"/> bucket of each timed call; null for none.</param>
+    /// <param name="timedCalls">How many calls the ticks stand for. They may have been counted earlier.</param>
+    public void RecordCalls(Command command, long calls, long ticks, int? bucket, long timedCalls)
     {
         var processor = GetProcessor();
         var slots = _slotsByProcessor[processor];
@@ -123,7 +124,7 @@ internal sealed class ServerStatistics : IDisposable
         {
             var counts = LazyInitializer.EnsureInitialized(
                 ref _latenciesByProcessor[processor][command.Id], static () => new long[LatencyHistogram.BucketCount]);
-            Interlocked.Add(ref counts[index], calls);
+            Interlocked.Add(ref counts[index], timedCalls);
         }
     }
 

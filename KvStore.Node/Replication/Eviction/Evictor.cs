@@ -17,7 +17,7 @@ namespace KvStore.Node.Replication;
 internal sealed class Evictor(
     StateMachine state,
     RaftStatus raft,
-    CommandExecutor executor,
+    CommandQueue commands,
     DiskQuota quota,
     ClusterTime clock,
     Action<Action, Action> runOnWorker,
@@ -138,12 +138,12 @@ internal sealed class Evictor(
             }
             else if (!victims.IsEmpty)
             {
-                command = new PendingCommand(key: [], arrivedAt: 0)
+                command = new PendingCommand(key: default, arrivedAt: 0)
                 {
                     Execute = txn => victims.Evict(txn, wanted, hasConflicted: command!.ConflictCount > 0),
                     AllowsLeaseRead = true,
                 };
-                _ = executor.SubmitAsync(command);
+                commands.Submit(command);
             }
         }
 

@@ -6,7 +6,7 @@ namespace KvStore.Node.Replication;
 /// The operations that change the cluster's settings, its leader or its members (Rule 22 in docs/replication.md, and
 /// Rule 13). Each waits for its outcome. Thread-safe.
 /// </summary>
-internal sealed class ClusterAdmin(ReplicationLoop loop, NodeStatus status, CommandExecutor executor, TimeProvider time)
+internal sealed class ClusterAdmin(ReplicationLoop loop, NodeStatus status, CommandQueue commands, TimeProvider time)
 {
     // Covers a leadership transfer, or the election after a failure of the leader in the middle of a change.
     private static readonly TimeSpan MemberChangeTimeout = TimeSpan.FromSeconds(15);
@@ -19,9 +19,12 @@ internal sealed class ClusterAdmin(ReplicationLoop loop, NodeStatus status, Comm
     /// <returns>Null once the change is committed; otherwise an error message.</returns>
     public async Task<string?> UpdateSettingsAsync(Func<ClusterSettings, ClusterSettings> change)
     {
-        var command = new PendingCommand([], time.GetTimestamp()) { UpdateSettings = change, RequiresCommit = true };
-        await executor.SubmitAsync(command);
-        return await command.Completion switch
+        var command = new PendingCommand(key: default, time.GetTimestamp())
+        {
+            UpdateSettings = change,
+            RequiresCommit = true,
+        };
+        return await commands.RunAsync(command) switch
         {
             WriteResult.Success => null,
             WriteResult.NotLeader { LeaderId: { } leader } => $"The leader is {leader}: send the request there.",

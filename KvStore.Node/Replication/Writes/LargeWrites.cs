@@ -46,7 +46,6 @@ internal sealed class LargeWrites(
         if (!_waiting.TryPeek(out var current) || current != command)
         {
             _waiting.Enqueue(command);
-            commands.HasLargeWrite = true;
         }
 
         if (_waiting.Peek() == command)
@@ -130,7 +129,7 @@ internal sealed class LargeWrites(
 
     /// <summary>Appends an ordinary write, between the fragments of the current run if there is one.</summary>
     /// <returns>The size of the entry's data, in bytes.</returns>
-    public int Interleave(PendingCommand command)
+    public int Interleave(PendingCommand command, TimeSpan now)
     {
         if (_run is not null && command.Transaction!.Entry!.DeletesAll)
         {
@@ -138,7 +137,7 @@ internal sealed class LargeWrites(
             RestartLargeWrite();
         }
 
-        var bytes = appender.AppendWrite(command);
+        var bytes = appender.AppendWrite(command, now);
         if (_run is { } run)
         {
             // Nothing is applied during a run, so the other writes stay in memory, with their receipts.
@@ -169,8 +168,7 @@ internal sealed class LargeWrites(
 
         _waiting.Dequeue();
         _wasRunCanceled = false;
-        commands.HasLargeWrite = _waiting.TryPeek(out var next);
-        if (next is not null)
+        if (_waiting.TryPeek(out var next))
         {
             scheduler.Resume(next);
         }

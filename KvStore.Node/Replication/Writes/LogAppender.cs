@@ -19,23 +19,27 @@ internal sealed class LogAppender(
     PendingWrites writes,
     ClusterTime clock)
 {
+    private const int MaxIdleBatchBytes = 1 << 20;
+
     private readonly RaftStatus _raft = raftNode.Status;
-    private readonly EntryBatch _batch = new();
+    private ArrayBufferWriter<byte> _batch = new(); // An encoded EntryBatch.
+    private int _batchCount;
 
     /// <summary>Whether writes have been appended that <see cref="ProposeBatch"/> has yet to propose.</summary>
-    public bool HasBatch => _batch.Entries.Count > 0;
+    public bool HasBatch => _batchCount > 0;
 
     /// <summary>The index that the next entry will get.</summary>
-    public long NextIndex => _raft.LastIndex + 1 + _batch.Entries.Count;
+    public long NextIndex => _raft.LastIndex + 1 + _batchCount;
 
     /// <summary>Adds a validated command's writes to the batch.</summary>
     /// <returns>The size of the entry's data, in bytes.</returns>
-    public int AppendWrite(PendingCommand command)
+    public int AppendWrite(PendingCommand command, TimeSpan now)
     {
-        var entry = CreateEntry(command);
-        AddWrite(command, entry);
-        _batch.Entries.Add(entry);
-        return entry.DataBytes;
+        var entry = CreateEntry(command, now);
+        var bytes = entry.DataBytes;
+        AddToBatch(entry);
+        AddWrite(command, entry, now);
+        return bytes;
     }
 
     /// <summary>Proposes the entries that the batch has collected, if any, and empties the batch.</summary>
@@ -43,32 +47,39 @@ internal sealed class LogAppender(
     {
         if (HasBatch)
         {
-            ProposeRow(_batch.Entries.Count, _batch.ToByteString());
-            _batch.Entries.Clear();
+            store.Log.Append(new LogSlice(_raft.LastIndex + 1, _batchCount, ByteString.CopyFrom(_batch.WrittenSpan)));
+            raftNode.Propose(_batchCount, _batch.WrittenCount);
+            DiscardBatch();
         }
     }
 
     /// <summary>Forgets a batch that a failure of the store has interrupted. Its writes will not be proposed.</summary>
-    public void DiscardBatch() => _batch.Entries.Clear();
+    public void DiscardBatch()
+    {
+        _batchCount = 0;
+        _batch.ResetWrittenCount();
+        if (_batch.Capacity > MaxIdleBatchBytes)
+        {
+            _batch = new();
+        }
+    }
 
     /// <summary>Proposes a fragment as a log row of its own, which therefore fits into one message.</summary>
     /// <param name="rows">The data of the whole large write, if it is in one buffer and this is its start.</param>
     public void ProposeFragment(Entry entry, ReadOnlyMemory<byte> rows = default)
     {
         CheckBatchIsProposed();
-        var encoded = Encode(entry);
+        AddToBatch(entry);
         store.State.Add(entry, MemoryMarshal.AsMemory(rows));
-        ProposeRow(count: 1, encoded);
+        ProposeBatch();
     }
 
     /// <summary>Proposes the last entry of a large write, which gives its fragments their effect.</summary>
     public void ProposeLastFragment(PendingCommand command)
     {
         CheckBatchIsProposed();
-        var entry = CreateEntry(command);
-        var encoded = Encode(entry); // The store gives the entry its rows back.
-        AddWrite(command, entry);
-        ProposeRow(count: 1, encoded);
+        AppendWrite(command, clock.Elapsed);
+        ProposeBatch();
     }
 
     /// <summary>Proposes a command's change of the settings as a configuration entry.</summary>
@@ -77,7 +88,7 @@ internal sealed class LogAppender(
         CheckBatchIsProposed();
         var index = raftNode.Propose(command.UpdateSettings!(_raft.LatestSettings!));
         store.AppendConfig(index, _raft.Term, clock.NowMs);
-        Track(command, new LogPosition(_raft.Term, index), writeQuorum: 0);
+        Track(command, new LogPosition(_raft.Term, index), writeQuorum: 0, clock.Elapsed);
     }
 
     /// <summary>Makes a retried command wait for the entry that has its idempotency key.</summary>
@@ -98,21 +109,28 @@ internal sealed class LogAppender(
 
         // If members have been removed since, the original quorum could never be reached.
         writeQuorum = Math.Min(writeQuorum, _raft.FollowerCount);
-        Track(command, new LogPosition(_raft.Terms.TermAt(index), index), writeQuorum, isDuplicate: true);
+        Track(command, _raft.Terms.PositionAt(index), writeQuorum, clock.Elapsed, isDuplicate: true);
     }
 
-    private static ByteString Encode(Entry entry) => new EntryBatch { Entries = { entry } }.ToByteString();
+    // This precedes StateMachine.Add, which changes the entry: it drops the receipt, and assembles a large write.
+    private void AddToBatch(Entry entry)
+    {
+        LogSlice.Write(entry, _batch);
+        _batchCount++;
+    }
 
     private void CheckBatchIsProposed() =>
         Invariant.Check(!HasBatch, $"Log Matching: an entry would overtake the batch after index {_raft.LastIndex}.");
 
-    private Entry CreateEntry(PendingCommand command)
+    private Entry CreateEntry(PendingCommand command, TimeSpan now)
     {
         var txn = command.Transaction!;
         var entry = txn.Entry!;
         entry.SetPosition(_raft.Term, NextIndex);
         entry.WriteQuorum = _raft.Settings!.WriteQuorum;
-        entry.TimeMs = Math.Max(clock.NowMs, txn.NowMs); // A clock correction can move time back after execution.
+
+        // A clock correction can move time back after the run.
+        entry.TimeMs = Math.Max(clock.ToClusterTimeUs(now) / 1_000, txn.NowMs);
         entry.IdempotencyKey = command.IdempotencyKey ?? "";
         entry.Fingerprint = command.Fingerprint;
         entry.Writer = command.Writer;
@@ -125,24 +143,19 @@ internal sealed class LogAppender(
         return entry;
     }
 
-    // The entry joins the log tail immediately, so the next command of the batch is validated against it.
-    private void AddWrite(PendingCommand command, Entry entry)
+    // The entry joins the log tail immediately, so the next command of the batch sees it.
+    private void AddWrite(PendingCommand command, Entry entry, TimeSpan now)
     {
         store.State.Add(entry);
         blocked.SignalKeys(entry, store.State.LogTail.Catalog);
-        Track(command, new LogPosition(_raft.Term, entry.Index), entry.WriteQuorum);
+        Track(command, new LogPosition(_raft.Term, entry.Index), entry.WriteQuorum, now);
     }
 
-    private void ProposeRow(int count, ByteString encoded)
-    {
-        store.Log.Append(new LogSlice(_raft.LastIndex + 1, count, encoded));
-        raftNode.Propose(count, encoded.Length);
-    }
-
-    private void Track(PendingCommand command, LogPosition position, int writeQuorum, bool isDuplicate = false)
+    private void Track(
+        PendingCommand command, LogPosition position, int writeQuorum, TimeSpan now, bool isDuplicate = false)
     {
         command.OnLogged();
-        var deadline = clock.Elapsed + options.WriteTimeout;
+        var deadline = now + options.WriteTimeout;
         writes.Add(new LoggedWrite(command, position, writeQuorum, isDuplicate, deadline)
         {
             // The default W promises a commit, which its acknowledgements alone do not give in a joint configuration.

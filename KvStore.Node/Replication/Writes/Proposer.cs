@@ -6,10 +6,9 @@ using KvStore.Storage;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// Dequeues commands, validates them against the log tail, asks <see cref="WriteAdmission"/>, and carries out the
-/// <see cref="Verdict"/>. Every write enters the log through this class. Used only on the replication loop.
+/// Turns the queued commands into a batch: runs each against the log tail, asks <see cref="WriteAdmission"/>, and
+/// carries out the <see cref="Verdict"/>. Every write enters the log here. Used only on the replication loop.
 /// </summary>
-/// <param name="executor">Executes the commands that were deferred or fail validation.</param>
 /// <param name="appender">Appends the writes that pass.</param>
 /// <param name="reads">Confirms the results of commands that wrote nothing.</param>
 internal sealed class Proposer(
@@ -154,19 +153,25 @@ internal sealed class Proposer(
                 break;
             }
 
-            var startedAt = now;
-            batchBytes += Propose(command);
+            var startedAt = clock.Elapsed; // A command must not run at a time before it was sent.
+            var runsHere = command is { IsExecuted: false, Mode.IsOnLoop: true };
+            batchBytes += Propose(command, startedAt);
             now = clock.Elapsed;
             turns.Charge(command, now - startedAt);
+            if (runsHere && command.IsExecuted)
+            {
+                command.RunTime = now - startedAt;
+            }
         }
 
+        executor.EndBatch();
         appender.ProposeBatch();
     }
 
     /// <returns>The size of the data that the command has added to the batch, in bytes.</returns>
-    private int Propose(PendingCommand command)
+    private int Propose(PendingCommand command, TimeSpan now)
     {
-        var verdict = admission.CheckCommand(command) ?? Validate(command);
+        var verdict = admission.CheckCommand(command) ?? Execute(command, now);
         if (verdict is Verdict.Append)
         {
             verdict = admission.Admit(command);
@@ -192,7 +197,7 @@ internal sealed class Proposer(
                 largeWrites.StartRun(command);
                 return 0;
             case Verdict.Append:
-                entryBytes = largeWrites.Interleave(command);
+                entryBytes = largeWrites.Interleave(command, now);
                 admission.OnAppended(command, entryBytes);
                 break;
             case Verdict.Duplicate duplicate:
@@ -218,9 +223,9 @@ internal sealed class Proposer(
     }
 
     /// <summary>Ensures that a command has been executed against the current log tail, if the loop can.</summary>
-    private Verdict Validate(PendingCommand command)
+    private Verdict Execute(PendingCommand command, TimeSpan now)
     {
-        if (command.Execute is null)
+        if (command.UpdateSettings is not null)
         {
             return Verdict.Append.Instance; // A settings change reads no keys.
         }
@@ -232,7 +237,7 @@ internal sealed class Proposer(
 
         while (command is { IsExecuted: false, Failure: null, Mode.IsOnLoop: true })
         {
-            executor.Execute(command);
+            executor.Execute(command, now);
         }
 
         if (command.Failure is { } failure)
@@ -305,6 +310,11 @@ internal sealed class Proposer(
             return;
         }
 
+        Confirm(command, response.Result, index);
+    }
+
+    private void Confirm(PendingCommand command, WriteResult unconfirmed, long index)
+    {
         var term = raft.Term;
         if (command.AllowsLeaseRead)
         {
@@ -319,10 +329,10 @@ internal sealed class Proposer(
         {
             var result = outcome switch
             {
-                ReadOutcome.Ready => response.Result,
+                ReadOutcome.Ready => unconfirmed,
                 ReadOutcome.NotLeader => new WriteResult.NotLeader(raft.ActiveLeaderId)
                 {
-                    UnchangedInTerm = response.Result is WriteResult.Unchanged ? term : null,
+                    UnchangedInTerm = unconfirmed is WriteResult.Unchanged ? term : null,
                 },
                 _ => new WriteResult.Rejected("Too few followers confirmed that this node is still the leader.")
                 {

@@ -132,9 +132,11 @@ internal sealed class WriteAdmission(
     }
 
     /// <summary>Checks a command that has just been dequeued.</summary>
-    /// <returns>Null if the command proceeds to validation.</returns>
+    /// <returns>Null if the command can run.</returns>
     public Verdict? CheckCommand(PendingCommand command) =>
-        _pacer.MustWait(command) ? new Verdict.Wait(WaitReason.BulkLoad) : CheckNode(command, _wasLogFull);
+        _pacer.MustWait(command) ? new Verdict.Wait(WaitReason.BulkLoad)
+        : CheckNode(command, _wasLogFull)
+            ?? (!command.IsExecuted && command.StartWaitingForClient() ? new Verdict.Wait(WaitReason.Client) : null);
 
     /// <summary>Returns whether this node still accepts a write whose fragments it has begun to log.</summary>
     public bool IsStillAdmitted(PendingCommand command) => CheckNode(command, isLogFull: false) is null;
@@ -146,6 +148,11 @@ internal sealed class WriteAdmission(
         if (txn is not null && command.Relayed?.StartWaitingForProxy() == true)
         {
             return Hold(command, WaitReason.Proxy);
+        }
+
+        if (txn is not null && _pacer.MustWait(command))
+        {
+            return Hold(command, WaitReason.BulkLoad); // Only now is its size known.
         }
 
         if (command.Precondition?.Invoke() == false)

@@ -15,6 +15,8 @@ namespace KvStore.Node.Replication;
 internal sealed class WriteTimeline(TimeProvider time)
 {
     private FollowerTimes[] _followerTimes = [];
+    private byte[] _key = []; // A copy, which keeps no request alive.
+    private int _keyLength;
     private ActivityContext _request;
     private Activity? _quorumSpan;
     private Activity? _fsyncSpan;
@@ -23,7 +25,7 @@ internal sealed class WriteTimeline(TimeProvider time)
     public string[] Followers { get; private set; } = [];
 
     /// <summary>The first key, or empty if it is too long to keep for thousands of writes.</summary>
-    public byte[] Key { get; private set; } = [];
+    public ReadOnlyMemory<byte> Key => _key.AsMemory(0, _keyLength);
 
     public LogPosition Position { get; private set; }
 
@@ -67,7 +69,7 @@ internal sealed class WriteTimeline(TimeProvider time)
         Array.Clear(_followerTimes);
         Array.Resize(ref _followerTimes, followers.Length);
         Followers = followers;
-        Key = write.Command.Key.Length <= Limits.MaxTextKeyBytes ? write.Command.Key : [];
+        SetKey(write.Command.Key.Length <= Limits.MaxTextKeyBytes ? write.Command.Key.Span : default);
         Position = write.Position;
         WriteQuorum = write.WriteQuorum;
         ArrivedAt = write.Command.ArrivedAt;
@@ -156,6 +158,17 @@ internal sealed class WriteTimeline(TimeProvider time)
 
         lags.Sort();
         return WriteQuorum > 0 && lags[WriteQuorum - 1] < TimeSpan.MaxValue ? lags[WriteQuorum - 1] : TimeSpan.Zero;
+    }
+
+    private void SetKey(ReadOnlySpan<byte> key)
+    {
+        if (_key.Length < key.Length)
+        {
+            _key = new byte[key.Length];
+        }
+
+        key.CopyTo(_key);
+        _keyLength = key.Length;
     }
 
     /// <summary>A write's stages on one follower, as the leader observed them.</summary>

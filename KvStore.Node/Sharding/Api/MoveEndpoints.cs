@@ -146,15 +146,14 @@ internal static class MoveEndpoints
         return Results.Bytes((await mover.HandleAsync(request)).ToByteArray());
     }
 
-    private static async Task<IResult> ConvertAsync(CommandExecutor executor)
+    private static async Task<IResult> ConvertAsync(CommandQueue commands)
     {
-        var command = new PendingCommand(key: [], arrivedAt: 0)
+        var command = new PendingCommand(key: default, arrivedAt: 0)
         {
             Execute = SlotOperations.AllowSharding,
             RequiresCommit = true,
         };
-        await executor.SubmitAsync(command);
-        return await command.Completion is WriteResult.Success
+        return await commands.RunAsync(command) is WriteResult.Success
             ? Results.NoContent()
             : ApiProblem.Unavailable("The change was not confirmed. Try again.");
     }

@@ -185,14 +185,13 @@ internal sealed record MoveContext(
     {
         SlotMap? map = null;
         MoveException? refusal = null;
-        var command = new PendingCommand(key: [], arrivedAt: 0)
+        var command = new PendingCommand(key: default, arrivedAt: 0)
         {
             Execute = Run,
             Precondition = precondition,
             RequiresCommit = true,
         };
-        await Replica.Executor.SubmitAsync(command);
-        var result = await command.Completion;
+        var result = await Replica.Commands.RunAsync(command);
         await Task.Yield(); // The completing thread has clients' replies to send.
         if (TakeoverId is var id && id != _takeover?.Subject)
         {

@@ -72,6 +72,25 @@ public sealed class ScriptKillTests(ScriptKillTests.ImpatientCluster cluster)
     }
 
     [Fact]
+    public async Task CLIENT_KILL_keeps_the_commands_behind_the_ended_script_from_running()
+    {
+        using var victim = await Leader.ConnectRedisAsync();
+        using var killer = await Leader.ConnectRedisAsync();
+        var id = (await victim.ExecuteAsync("CLIENT ID"))[1..];
+        await victim.SendPipelineAsync("EVAL \"while true do end\" 0", "SET behind 1");
+        await Eventually.IsTrueAsync("both commands to arrive", async () =>
+            (await killer.ExecuteAsync($"CLIENT LIST ID {id}")).Contains("cmd=set", StringComparison.Ordinal));
+
+        Assert.Equal(":1", await killer.ExecuteAsync($"CLIENT KILL ID {id}"));
+
+        // The time limit can end the script first, and then the next command does run.
+        var replies = await victim.ReadRepliesAsync(2);
+        var wasKilled = replies[0] == "-ERR The client was killed. Nothing was changed.";
+        Assert.True(!wasKilled || replies[1] == replies[0], replies[1]);
+        Assert.Equal(replies[1] == "+OK" ? ":1" : ":0", await killer.ExecuteAsync("DEL behind"));
+    }
+
+    [Fact]
     public async Task CLIENT_KILL_ends_the_script_of_that_client_which_writes_nothing()
     {
         using var victim = await Leader.ConnectRedisAsync();

@@ -103,6 +103,19 @@ public sealed class ClusterIdleTimeTests : IAsyncLifetime
         Assert.Equal(":0", await client.ExecuteAsync("OBJECT IDLETIME k"));
     }
 
+    [Fact]
+    public async Task NO_TOUCH_applies_to_a_pipelined_command_although_it_is_turned_off_before_that_runs()
+    {
+        using var client = await _cluster.Leader.ConnectRedisAsync();
+        var idleTime = await client.ExecuteAsync("OBJECT IDLETIME k");
+
+        // The script keeps the read from running.
+        await client.ExecutePipelineAsync(
+            "CLIENT NO-TOUCH ON", "EVAL \"for i = 1, 3e6 do end\" 0", "SETNX k w", "CLIENT NO-TOUCH OFF");
+
+        Assert.Equal(idleTime, await client.ExecuteAsync("OBJECT IDLETIME k"));
+    }
+
     // The error is the first sentence of Redis 8.8's.
     [Fact]
     public async Task There_is_no_idle_time_under_an_LFU_policy()

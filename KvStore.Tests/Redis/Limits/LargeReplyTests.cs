@@ -1,6 +1,8 @@
 using System.Net.Security;
 using System.Runtime.CompilerServices;
 using KvStore.Node.Redis;
+using KvStore.Node.Replication;
+using KvStore.Node.Runtime;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Transport;
@@ -58,7 +60,6 @@ public sealed class LargeReplyTests(TwoNodeCluster shared) : IClassFixture<TwoNo
         var command = SubmitLargeRead(connection);
         await connection.Replies.OldestCompletion;
         Assert.True(connection.Replies.IsFull);
-        Assert.False(IsLongRunning(command));
         await connection.Replies.WriteOldestAsync();
 
         await Eventually.IsTrueAsync("the command to be collected", () =>
@@ -66,6 +67,30 @@ public sealed class LargeReplyTests(TwoNodeCluster shared) : IClassFixture<TwoNo
             GC.Collect();
             return Task.FromResult(!command.IsAlive);
         });
+    }
+
+    [Fact]
+    public async Task Pipelined_writes_with_large_replies_wait_for_a_client_that_reads_late()
+    {
+        const int Bytes = 900_000;
+        const int Count = 200;
+        await using var cluster = await TestCluster.StartAsync(
+            new TestCluster { Size = 2, Settings = { ["CLIENT_MEMORY_MB"] = "64" } });
+        using var client = await cluster.Leader.ConnectRedisAsync();
+        var connection = await FindConnectionAsync(cluster, client);
+        await client.ExecuteAsync($"SETRANGE big {Bytes - 1} x");
+
+        await client.SendPipelineAsync([.. Enumerable.Repeat("GETEX big EX 1000", Count)]);
+        await Eventually.IsTrueAsync("the output to back up", () => Task.FromResult(connection.Output.IsBackedUp));
+        await Eventually.IsTrueAsync(
+            "the pipeline to wait",
+            () => cluster.Leader.Services.GetRequiredService<ReplicationLoop>().QueryAsync(
+                _ => connection.Replies.Pipeline.Current?.Wait.Reason == WaitReason.Client));
+
+        for (var i = 0; i < Count; i++)
+        {
+            Assert.StartsWith($"${Bytes} ", await client.ReadReplyAsync(), StringComparison.Ordinal);
+        }
     }
 
     [Fact]
@@ -105,7 +130,7 @@ public sealed class LargeReplyTests(TwoNodeCluster shared) : IClassFixture<TwoNo
         var call = Arguments.Create([.. Enumerable.Repeat(Encoding.ASCII.GetBytes(new string('x', 1_000)), 100)]);
         var command = new SubmittedCommand(connection, "eval", isWrite: true, key: default, RunScript, call);
 
-        await command.SubmitAsync();
+        command.Submit();
         await command.Completion;
 
         Assert.InRange(connection.Account.GetBytes(MemoryUse.Commands), 99_000, 1 << 20);
@@ -138,21 +163,16 @@ public sealed class LargeReplyTests(TwoNodeCluster shared) : IClassFixture<TwoNo
     }
 
     [MethodImpl(MethodImplOptions.NoInlining)]
-    private static bool IsLongRunning(WeakReference command) => ((SubmittedCommand)command.Target!).IsLongRunning;
-
-    [MethodImpl(MethodImplOptions.NoInlining)]
     private static WeakReference SubmitLargeRead(RedisConnection connection)
     {
         var command = new SubmittedCommand(connection, "get", isWrite: false, key: default, Read, request: default);
-        Assert.True(connection.Replies.SubmitAsync(command).AsTask().IsCompleted);
+        connection.Replies.Submit(command);
         return new WeakReference(command);
 
         static Reply Read(Transaction txn, Arguments request)
         {
             // The window grows with the quorum's round trip, so on a slow machine it can be at its widest.
             var value = new byte[ReplyQueue.MaxWindowFactor * ReplyQueue.MaxPendingBytes];
-
-            // ChargeRead would also cost steps, and a long-running command fills the queue whatever its size.
             txn.Budget.RemainingReadBytes -= value.Length;
             return value;
         }

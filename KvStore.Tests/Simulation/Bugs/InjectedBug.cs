@@ -115,6 +115,11 @@ public enum InjectedBug
     [Mutation("[[BUG || ]]unknownReason is not null || isCommitted")]
     RespondsBeforeFsync,
 
+    /// <summary>The entries of a batch are applied to the state machine twice.</summary>
+    [Mutation("[[if (BUG) Array.ForEach(Entries, entry => Add(entry.Entry)); ]]Slices.ForEach(Add);")]
+    [Mutation("[[if (BUG) Slices.ForEach(Add); ]](Counts, ExpiredKeyCount) = (writes.Counts")]
+    BatchAppliedTwice,
+
     /// <summary>All clients in a batch of responses receive the same response.</summary>
     [Mutation("command.Complete([[BUG && _completed.Count > 0 ? _completed[0].Result : ]]result); _completed.Add(")]
     ResponsesMixedUp,
@@ -333,8 +338,9 @@ public enum InjectedBug
     [Mutation("""
         [[public void AppendWithoutClient(PendingCommand command)
         {
-            _batch.Entries.Add(CreateEntry(command));
-            store.State.Add(_batch.Entries[^1]);
+            var entry = CreateEntry(command, clock.Elapsed);
+            AddToBatch(entry);
+            store.State.Add(entry);
         } ]]public void DiscardBatch()
         """)]
     RefusedWriteIsLogged,

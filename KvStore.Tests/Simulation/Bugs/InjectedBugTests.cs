@@ -9,7 +9,7 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
 {
     private const string GuaranteePattern = "^(Election Safety|Log Matching|Leader Completeness|Durability|Write Quorum"
         + "|Accurate Outcomes|Linearizability|Isolation|Convergence|Expiration Accuracy|Availability"
-        + "|Recoverability|Bounded Resources|Watch Consistency|Blocking|Exactly Once):";
+        + "|Recoverability|Bounded Resources|Session Consistency|Watch Consistency|Blocking|Exactly Once):";
 
     private const string LeaderIsolated = "leader | follower1 follower2 follower3 follower4 follower5";
     private const string LeaderWithOneFollower = "leader follower1 | follower2 follower3 follower4 follower5";
@@ -36,8 +36,13 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.WallClockIsClusterTime] = SkewLeaderClockBriefly,
         [InjectedBug.RespondsBeforeCommit] = ChangeSettingsOnIsolatedLeader,
         [InjectedBug.ReadIndexWithoutQuorum] = ReadFromDeposedLeader,
-        [InjectedBug.SkipsValidation] = cluster => cluster.IncrementConcurrently("leader", clients: 4),
+        [InjectedBug.SkipsValidation] = cluster =>
+        {
+            cluster.World.Leader!.LongRunningTime = TimeSpan.FromMilliseconds(10);
+            cluster.IncrementConcurrently("leader", clients: 2, isExpensive: true);
+        },
         [InjectedBug.RespondsBeforeFsync] = CrashLeaderDuringWrite,
+        [InjectedBug.BatchAppliedTwice] = ExecutionScenarios.CountKeysAfterRestart,
         [InjectedBug.ResponsesMixedUp] = cluster => cluster.IncrementConcurrently("leader", clients: 10),
         [InjectedBug.GroupCommitWaitsForAllClients] = WriteAloneAfterBursts,
         [InjectedBug.LongRunningCommandNotReexecuted] = RunConflictingLongRunningCommands,

@@ -156,7 +156,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
     private TimeSpan ElapsedSyncTime => (Disk.SyncCount - _syncCountBeforeIteration) * _iterationSyncTime;
 
     /// <summary>Runs an action as soon as a task completes, on the simulation's thread.</summary>
-    public static void When(Task task, Action action) => task.ContinueWith(
+    private static void When(Task task, Action action) => task.ContinueWith(
         _ => action(), CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
 
     /// <summary>Starts the process unless it is already running, or has been retired.</summary>
@@ -279,18 +279,16 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
 
     /// <summary>Submits a client's write.</summary>
     /// <param name="onResult">Receives the result. Never called if the process is down or crashes first.</param>
-    /// <inheritdoc cref="CommandExecutor.SubmitAsync" path="/returns"/>
-    public Task Propose(PendingCommand command, Action<WriteResult> onResult)
+    public void Propose(PendingCommand command, Action<WriteResult> onResult)
     {
         if (Replica is not { } replica)
         {
-            return Task.CompletedTask;
+            return;
         }
 
         _pendingWrites.Add((command, onResult));
-        var submitted = replica.Executor.SubmitAsync(command);
+        replica.Commands.Submit(command);
         ReportCompletedWrites();
-        return submitted;
     }
 
     /// <summary>Executes a read as the node does for a client, and confirms it as a Redis connection does.</summary>
@@ -453,7 +451,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
 
     /// <summary>Submits a change of the cluster settings, whose result the oracle checks.</summary>
     public void ChangeSettings(Func<ClusterSettings, ClusterSettings> change) => Propose(
-        new PendingCommand([], arrivedAt: 1) { UpdateSettings = change, RequiresCommit = true },
+        new PendingCommand(key: default, arrivedAt: 1) { UpdateSettings = change, RequiresCommit = true },
         world.Oracle.OnSettingsResult);
 
     /// <inheritdoc />

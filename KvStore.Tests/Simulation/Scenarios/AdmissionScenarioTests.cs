@@ -153,7 +153,7 @@ public sealed class AdmissionScenarioTests
     {
         var replica = Leader.Replica!;
         var reads = replica.ReadExecutor;
-        var read = new PendingCommand([], arrivedAt: 1) { Execute = Read };
+        var read = new PendingCommand(key: default, arrivedAt: 1) { Execute = Read };
         var before = GetCount(replica.Pacer);
 
         var nextMode = reads.TryRead(ref read, reads.CreateTransaction(), ExecutionMode.Inline, out _);
@@ -250,7 +250,12 @@ public sealed class AdmissionScenarioTests
     private PendingCommand Propose(Action<Transaction> execute, IRelayedCommand? relayed = null)
     {
         var command =
-            new PendingCommand([], arrivedAt: 1) { Fingerprint = ++_lastId, Execute = execute, Relayed = relayed };
+            new PendingCommand(key: default, arrivedAt: 1)
+            {
+                Fingerprint = ++_lastId,
+                Execute = execute,
+                Relayed = relayed,
+            };
         Leader.Propose(command, _ => { });
         return command;
     }

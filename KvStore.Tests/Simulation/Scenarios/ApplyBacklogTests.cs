@@ -226,7 +226,7 @@ public sealed class ApplyBacklogTests
         _cluster.Update("leader", KeyOperation.Put, count: 20); // These count once they are committed.
         var conflictCount = 0;
         var put = new SimulatedCommand(++_lastCommandId, [("key", KeyOperation.Put)]).ToPendingCommand();
-        var command = new PendingCommand([], arrivedAt: 1)
+        var command = new PendingCommand(key: default, arrivedAt: 1)
         {
             Execute = ConflictTwice + put.Execute,
             Fingerprint = put.Fingerprint,

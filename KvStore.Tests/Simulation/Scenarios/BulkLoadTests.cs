@@ -84,7 +84,7 @@ public sealed class BulkLoadTests
     }
 
     [Fact]
-    public void A_write_that_is_much_larger_than_its_request_is_not_kept_while_it_waits_for_its_pipeline()
+    public void A_write_that_waits_for_its_pipeline_runs_only_once()
     {
         Leader.Disk.BulkLoad = BulkLoad.Blobs;
         Submit("earlier", valueBytes: 1, pipeline: null);
@@ -96,7 +96,7 @@ public sealed class BulkLoadTests
         _cluster.Wait(1);
 
         Assert.Equal(4, _results.Count(pair => pair.Result is WriteResult.Success));
-        Assert.Equal(4, Leader.Replica.Executor.WriteExecutions - executionsBefore);
+        Assert.Equal(3, Leader.Replica.Executor.WriteExecutions - executionsBefore);
     }
 
     private void AssertLogged(string order)
@@ -107,7 +107,7 @@ public sealed class BulkLoadTests
 
     private void Submit(string name, int valueBytes, CommandPipeline? pipeline)
     {
-        var command = new PendingCommand([], arrivedAt: 1)
+        var command = new PendingCommand(key: default, arrivedAt: 1)
         {
             Execute = txn => txn.Put(Encoding.UTF8.GetBytes(name), new byte[valueBytes]),
             Pipeline = pipeline,

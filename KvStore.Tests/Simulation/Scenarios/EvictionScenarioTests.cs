@@ -211,7 +211,7 @@ public sealed class EvictionScenarioTests
         Leader.WorkerTime = TimeSpan.FromMinutes(2); // Eviction finds no victims in time.
         Write(first: 100, count: 150);
         var pipeline = new CommandPipeline();
-        var writes = Enumerable.Range(250, 12).Select(number => new PendingCommand([], arrivedAt: 1)
+        var writes = Enumerable.Range(250, 12).Select(number => new PendingCommand(key: default, arrivedAt: 1)
         {
             Execute = CreatePut(number, ValueBytes, database: 1).Execute,
             Fingerprint = ++_lastId,
@@ -257,7 +257,7 @@ public sealed class EvictionScenarioTests
         _cluster.World.Machines.ForEach(machine => machine.Disk.Volume = full);
         _cluster.Wait(10);
         var keyCount = CountKeys(first: 0, count: 256);
-        var write = new PendingCommand([], arrivedAt: 1)
+        var write = new PendingCommand(key: default, arrivedAt: 1)
         {
             Execute = CreatePut(256, ValueBytes, database: 1).Execute,
             Fingerprint = ++_lastId,
@@ -354,7 +354,7 @@ public sealed class EvictionScenarioTests
         database,
         txn => txn.Put(GetKey(number), new byte[valueBytes], ttlSeconds > 0 ? txn.NowMs + (ttlSeconds * 1_000) : 0));
 
-    private PendingCommand CreateCommand(int database, Action<Transaction> write) => new([], arrivedAt: 1)
+    private PendingCommand CreateCommand(int database, Action<Transaction> write) => new(key: default, arrivedAt: 1)
     {
         Fingerprint = ++_lastId,
         Execute = txn =>

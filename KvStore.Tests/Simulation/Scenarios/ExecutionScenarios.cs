@@ -1,4 +1,5 @@
 using KvStore.Node.Replication;
+using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
 
@@ -21,6 +22,25 @@ internal static class ExecutionScenarios
         cluster.Wait(2.5);
         cluster.Heal();
         cluster.Wait(5);
+    }
+
+    // The counts in memory hide those that an apply has stored, until the node restarts.
+    public static void CountKeysAfterRestart(Scenario cluster)
+    {
+        for (var i = 0; i < 3; i++)
+        {
+            cluster.Write("leader", key: $"key{i}");
+            cluster.Wait(1);
+        }
+
+        cluster.Crash("follower1");
+        cluster.Start("follower1");
+        cluster.Wait(1);
+        var follower = cluster.World.GetMachine("follower1");
+        var txn = new Transaction(follower.Store!.State.Visible);
+        txn.Begin(follower.Replica!.NowMs);
+        cluster.World.Oracle.OnKeyspaceRead(
+            follower, txn.Database, txn.NowMs, ["key0", "key1", "key2"], txn.Keyspace.Count());
     }
 
     // Each run of the read takes a second, in which keys come and go and reach the disk.
@@ -56,8 +76,9 @@ internal static class ExecutionScenarios
         client.Renew(leader, ttlMs: 1_000);
         cluster.Wait(0.9);
         leader.LongRunningTime = TimeSpan.FromMilliseconds(10);
-        leader.Pause(TimeSpan.FromMilliseconds(300));
         client.Renew(leader, isExpensive: true);
+        cluster.Wait(0.005);
+        leader.Pause(TimeSpan.FromMilliseconds(300));
         cluster.Wait(0.2);
         client.Read(leader);
         cluster.Wait(1);
@@ -81,11 +102,12 @@ internal static class ExecutionScenarios
         }
     }
 
-    // Both commands execute in the same microsecond, and do not conflict.
+    // Both commands execute on workers in the same microsecond, and do not conflict.
     public static void ReadTimeConcurrently(Scenario cluster)
     {
-        cluster.Submit("leader", new SimulatedCommand(Id: 1_000, [("a", KeyOperation.Put)]));
-        cluster.Submit("leader", new SimulatedCommand(Id: 1_010, [("b", KeyOperation.Put)]));
+        cluster.World.Leader!.LongRunningTime = TimeSpan.FromMilliseconds(10);
+        cluster.Submit("leader", new SimulatedCommand(Id: 1_000, [("a", KeyOperation.Put)], IsExpensive: true));
+        cluster.Submit("leader", new SimulatedCommand(Id: 1_010, [("b", KeyOperation.Put)], IsExpensive: true));
         cluster.Wait(1);
     }
 }

@@ -103,7 +103,7 @@ public sealed class LargeWriteTests
         var large = new SimulatedCommand(++_lastId, [("large", KeyOperation.ChangeScores)], MemberBytes: 10_000);
         var write = large.ToPendingCommand();
         var aliveCount = 0;
-        var command = new PendingCommand([], arrivedAt: 1)
+        var command = new PendingCommand(key: default, arrivedAt: 1)
         {
             Execute = write.Execute + (txn => aliveCount = CountAlive(txn)),
             Fingerprint = write.Fingerprint,

@@ -605,7 +605,7 @@ public sealed class ScenarioTests
     }
 
     [Fact]
-    public void A_command_reads_from_disk_before_it_reaches_the_replication_loop()
+    public void A_command_reads_from_disk_off_the_replication_loop()
     {
         var cluster = new Scenario();
         cluster.Write("leader", count: 3);
@@ -616,7 +616,10 @@ public sealed class ScenarioTests
             99, [("cold", KeyOperation.PutIfAbsent), ("cold too", KeyOperation.PutIfAbsent)]);
         var results = new List<WriteResult>();
 
+        leader.WorkerTime = TimeSpan.FromSeconds(0.1);
         leader.Propose(command.ToPendingCommand(), results.Add);
+        cluster.Wait(0.05);
+        Assert.Equal(readsBefore, leader.Disk.ReadCount);
         leader.Pause(TimeSpan.FromSeconds(0.51)); // Worker threads keep running.
         cluster.Wait(0.5);
 

@@ -42,7 +42,7 @@ public sealed class SchedulingTests
     }
 
     [Fact]
-    public void A_deferred_command_that_turns_out_slow_delays_only_its_own_pipeline()
+    public void A_command_that_turns_out_slow_delays_only_its_own_pipeline()
     {
         var pipeline = new CommandPipeline();
         Submit("first", HotKey, pipeline);
@@ -103,12 +103,9 @@ public sealed class SchedulingTests
         var pipeline = new CommandPipeline();
         var executions = 0;
         Submit("first", HotKey);
-        Submit(
-            "growing",
-            HotKey,
-            pipeline,
-            txn => txn.Budget.Steps += executions++ == 0 ? 0 : 1_000_000,
-            declaresKey: false);
+        Submit("growing", HotKey, pipeline, txn => txn.Budget.Steps += executions++ == 0
+            ? throw new ExecutionInterruptedException(Interruption.Conflict)
+            : 1_000_000);
         Submit("last", HotKey, pipeline);
 
         _cluster.Wait(3);
@@ -174,21 +171,20 @@ public sealed class SchedulingTests
         Submit("exclusive", HotKey, prologue: txn =>
         {
             ExceedSharedThreadBudget(txn);
-            if (++executions == ExecutionPolicy.ConflictsBeforeExclusive)
-            {
-                _leader.LongRunningTime = TimeSpan.FromSeconds(4);
-                for (var i = 0; i < CommandRunner.MaxDedicatedThreads; i++)
-                {
-                    Submit($"slow {i}", $"key{i}", prologue: ExceedSharedThreadBudget);
-                }
-            }
-
-            if (executions <= ExecutionPolicy.ConflictsBeforeExclusive)
+            if (++executions <= ExecutionPolicy.ConflictsBeforeExclusive)
             {
                 throw new ExecutionInterruptedException(Interruption.Conflict);
             }
         });
-        _cluster.Wait(2.5);
+        _cluster.Wait(1.5);
+        _leader.LongRunningTime = TimeSpan.FromSeconds(4);
+        for (var i = 0; i < CommandRunner.MaxDedicatedThreads; i++)
+        {
+            Submit($"slow {i}", $"key{i}", prologue: ExceedSharedThreadBudget);
+        }
+
+        _cluster.Wait(1);
+        Assert.Equal(ExecutionPolicy.ConflictsBeforeExclusive, executions);
 
         Submit("not held", "cold");
         _cluster.Wait(0.1);
@@ -324,8 +320,8 @@ public sealed class SchedulingTests
     private static void ExceedSharedThreadBudget(Transaction txn) =>
         txn.Budget.Steps += ExecutionPolicy.MaxSharedThreadSteps + 1;
 
-    // Submits a command whose first execution on a dedicated thread fails validation, and whose second one is
-    // interrupted. Once the third one has started, submits another write.
+    // Submits a command whose first two executions on a dedicated thread conflict. Once the third one has started,
+    // submits another write.
     private void StartExclusiveExecution(TimeSpan duration, Action<Transaction>? body = null)
     {
         var executions = 0;
@@ -333,14 +329,9 @@ public sealed class SchedulingTests
         {
             ExceedSharedThreadBudget(txn);
             body?.Invoke(txn);
-            executions++;
-            if (executions == 1)
+            if (++executions <= 2)
             {
-                _cluster.Submit("leader", CreateIncrement(HotKey)); // It is queued first.
-            }
-            else if (executions == 2)
-            {
-                _leader.LongRunningTime = duration;
+                _leader.LongRunningTime = executions == 2 ? duration : _leader.LongRunningTime;
                 throw new ExecutionInterruptedException(Interruption.Conflict);
             }
         });
@@ -354,15 +345,10 @@ public sealed class SchedulingTests
 
     /// <summary>Submits an increment to the leader.</summary>
     /// <param name="prologue">Runs at the start of each execution.</param>
-    private void Submit(
-        string name,
-        string key,
-        CommandPipeline? pipeline = null,
-        Action<Transaction>? prologue = null,
-        bool declaresKey = true)
+    private void Submit(string name, string key, CommandPipeline? pipeline = null, Action<Transaction>? prologue = null)
     {
         var increment = CreateIncrement(key).ToPendingCommand();
-        var command = new PendingCommand(declaresKey ? Encoding.UTF8.GetBytes(key) : [], arrivedAt: 1)
+        var command = new PendingCommand(Encoding.UTF8.GetBytes(key), arrivedAt: 1)
         {
             Execute = prologue + increment.Execute,
             Fingerprint = increment.Fingerprint,

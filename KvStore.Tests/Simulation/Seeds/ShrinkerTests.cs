@@ -7,7 +7,7 @@ public sealed class ShrinkerTests(ITestOutputHelper output)
 
     [Theory]
     [InlineData(InjectedBug.StaleStoreKeepsId, "--seed 3078 --nodes 3 --with StaleDisk", Fault.StaleDisk)]
-    [InlineData(InjectedBug.SilentPeerStaysActive, "--seed 2108 --nodes 3 --with Permanent", Fault.Permanent)]
+    [InlineData(InjectedBug.SilentPeerStaysActive, "--seed 2600 --nodes 3 --with Permanent", Fault.Permanent)]
     [Trait(Speed.Trait, Speed.Slow)]
     internal Task A_failing_seed_shrinks_to_a_few_faults_that_its_replay_command_reproduces(
         InjectedBug bug, string filter, Fault essential) =>

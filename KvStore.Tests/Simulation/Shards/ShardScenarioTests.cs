@@ -29,7 +29,8 @@ public sealed class ShardScenarioTests
             ConfirmedBy = _leader.ClusterId,
             Members = [new("shard1", ""), new("shard2", "")],
         };
-        _cluster.World.Leader!.Propose(new([], arrivedAt: 0) { Execute = txn => txn.TryAssignSlots(_map) }, _ => { });
+        _cluster.World.Leader!.Propose(
+            new(key: default, arrivedAt: 0) { Execute = txn => txn.TryAssignSlots(_map) }, _ => { });
         _cluster.Wait(1);
     }
 

@@ -175,7 +175,8 @@ internal sealed class ShardSimulation(List<World> shards)
         SlotRange[] halves = [new(0, 8_191, "shard1"), new(8_192, 16_383, "shard2")];
         var map = new SlotMap("map", shard.Shard, halves) { ConfirmedBy = leader.Replica!.Raft.ClusterId }
             .WithMembers(shards.Select(member => new ShardMember(member.Shard, "")));
-        leader.Propose(new PendingCommand([], arrivedAt: 0) { Execute = txn => txn.TryAssignSlots(map) }, _ => { });
+        leader.Propose(
+            new PendingCommand(key: default, arrivedAt: 0) { Execute = txn => txn.TryAssignSlots(map) }, _ => { });
     }
 
     private ShardProcess StartProcess(World shard, Machine machine, Replica replica, SimulatedTasks tasks)

@@ -56,16 +56,13 @@ internal sealed record SimulatedCommand(
     /// <summary>Creates the same write without the recorded results.</summary>
     public SimulatedCommand CreateRetry() => this with { Reads = null };
 
-    /// <summary>
-    /// Creates the command to submit. Every other one declares no key, as a script might, so that it is executed
-    /// optimistically even if its key is contended. Every third one of a pipeline uses up its connection's turn.
-    /// </summary>
+    /// <summary>Creates the command to submit. Every third one of a pipeline uses up its connection's turn.</summary>
     public PendingCommand ToPendingCommand(
         LogPosition sessionToken = default, CommandPipeline? pipeline = null, RelayedExecution? relayed = null)
     {
         var endsTurn = pipeline is not null && Id % 3 == 0;
         PendingCommand pending = null!;
-        return pending = new(Id % 2 == 0 ? [] : Encoding.UTF8.GetBytes(Operations[0].Key), arrivedAt: 1)
+        return pending = new(Encoding.UTF8.GetBytes(Operations[0].Key), arrivedAt: 1)
         {
             Execute = txn =>
             {

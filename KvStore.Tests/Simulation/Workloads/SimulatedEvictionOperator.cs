@@ -7,7 +7,8 @@ namespace KvStore.Tests.Simulation;
 internal sealed class SimulatedEvictionOperator(World world)
 {
     /// <summary>Creates a command like <c>CONFIG SET</c>.</summary>
-    public static PendingCommand CreateCommand(int? database, string limit, string policy) => new([], arrivedAt: 1)
+    public static PendingCommand CreateCommand(int? database, string limit, string policy) => new(
+        key: default, arrivedAt: 1)
     {
         Execute = txn => txn.SetEviction(CreateChanges(database, limit, policy)),
     };

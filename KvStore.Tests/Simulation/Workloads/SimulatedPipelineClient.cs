@@ -44,15 +44,13 @@ internal sealed class SimulatedPipelineClient(World world)
                 ++_lastId, [(Key, operations[position])], RequiresCommit: true, IsExpensive: isExpensive);
             var knowledge = world.Oracle.CaptureClientKnowledge(Key);
             var pending = command.ToPendingCommand(pipeline: pipeline);
-            var submitted = machine.Propose(pending, result =>
+            machine.Propose(pending, result =>
             {
                 world.Oracle.OnWriteResult(machine, command, knowledge, result);
                 results[position] = (command, result);
                 world.Oracle.CheckPipelineOrder(Key, results.Values);
             });
-            Machine.When(submitted, () => Machine.When(
-                pending.Mode.IsOnDedicatedThread ? pending.Completion : Task.CompletedTask,
-                () => world.Time.Schedule(gap, () => Submit(position + 1))));
+            world.Time.Schedule(gap, () => Submit(position + 1));
         }
     }
 }

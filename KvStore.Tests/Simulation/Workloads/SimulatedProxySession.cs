@@ -233,15 +233,13 @@ internal sealed class SimulatedProxySession(World world, long sessionId)
         };
         executions.Add(execution);
         var pending = command.ToPendingCommand(pipeline: connection.Pipeline, relayed: execution);
-        var submitted = machine.Propose(pending, result =>
+        machine.Propose(pending, result =>
         {
             world.Oracle.OnWriteResult(machine, command, knowledge, result);
             connection.Results[position] = (execution, result);
             ReceiveReplies(connection);
         });
-        Machine.When(submitted, () => Machine.When(
-            pending.Mode.IsOnDedicatedThread ? pending.Completion : Task.CompletedTask,
-            () => world.Time.Schedule(connection.Delay, () => SubmitNext(connection))));
+        world.Time.Schedule(connection.Delay, () => SubmitNext(connection));
     }
 
     private void ReceiveReplies(Connection connection)

@@ -72,6 +72,20 @@ internal sealed class CacheTable(CacheBudget budget, CacheCounters counters)
         }
     }
 
+    /// <inheritdoc cref="KeyCache.Prefetch" path="/summary"/>
+    public void Prefetch(ReadOnlySpan<int> hashes)
+    {
+        var sum = 0; // It keeps the compiler from dropping the loads.
+        foreach (var hash in hashes)
+        {
+            var slots = GetShard(hash).Slots;
+            sum += slots[(hash >> ShardBits) & (slots.Length - 1)].Item?.Hash ?? 0;
+        }
+
+        Volatile.Write(ref sum, sum);
+        Keys.Prefetch(hashes);
+    }
+
     /// <summary>Adds or replaces the item for a key. The caller holds the lock and accounts for the bytes.</summary>
     /// <param name="current">What <see cref="Find"/> has returned under the lock.</param>
     public void Set(CacheItem item, CacheItem? current)

@@ -4,6 +4,7 @@ namespace KvStore.Storage;
 public sealed partial class Entry
 {
     private RowBlock? _block;
+    private ByteString? _blocklessKey; // The Key for which there has turned out to be no block.
 
     /// <summary>
     /// Identifies the write to its client, if that client has <c>CLIENT TRACKING</c> on. Set only on the node that
@@ -21,7 +22,8 @@ public sealed partial class Entry
     internal byte[][]? NewCollections { get; set; }
 
     /// <summary>The entry's rows in key order, or null if it writes nothing or only one top-level key.</summary>
-    internal RowBlock? Block => _block ??= CreateBlock();
+    internal RowBlock? Block =>
+        _block ?? (ReferenceEquals(_blocklessKey, Key) && PackedRows.IsEmpty ? null : _block = CreateBlock());
 
     /// <summary>The number of rows that the entry writes or deletes.</summary>
     public int RowCount => Block?.Count ?? (HasInlineMutation ? 1 : 0);
@@ -161,7 +163,13 @@ public sealed partial class Entry
             return new RowBlock(PackedRows.Memory);
         }
 
-        return ElementRow.IsElementKey(Key.Span) ? new RowBlock(RowBlock.Pack([GetInlineRow()]).Memory) : null;
+        if (ElementRow.IsElementKey(Key.Span))
+        {
+            return new RowBlock(RowBlock.Pack([GetInlineRow()]).Memory);
+        }
+
+        _blocklessKey = Key;
+        return null;
     }
 
     private StateRow GetInlineRow() => IsDelete || IsExpiration

@@ -10,6 +10,14 @@ public readonly record struct LogSlice(long FirstIndex, int Count, ByteString Ba
     /// <summary>The index of the last entry.</summary>
     public long LastIndex => FirstIndex + Count - 1;
 
+    /// <summary>Appends an entry to an encoded <see cref="EntryBatch"/>.</summary>
+    public static void Write(Entry entry, IBufferWriter<byte> batch)
+    {
+        const int LengthDelimited = 2;
+        batch.Write<byte>([(EntryBatch.EntriesFieldNumber << 3) | LengthDelimited]);
+        entry.WriteLengthPrefixedTo(batch);
+    }
+
     /// <summary>Returns the entries within an inclusive index range, without copying them.</summary>
     public LogSlice Slice(long first, long last)
     {

@@ -70,7 +70,7 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
 
     /// <summary>Brings keys that are about to be read into the processor's cache.</summary>
     /// <param name="hashes">The <see cref="StoredKey.Hash"/> of each key.</param>
-    public void Prefetch(ReadOnlySpan<int> hashes) => PartialCache.Table.Keys.Prefetch(hashes);
+    public void Prefetch(ReadOnlySpan<int> hashes) => PartialCache.Table.Prefetch(hashes);
 
     /// <summary>Borrows memory from the cache, which evicts rows to free it, or gives memory back.</summary>
     /// <param name="currentBytes">The result of the previous call for this loan; 0 for a new one.</param>

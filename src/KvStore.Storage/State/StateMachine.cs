@@ -211,7 +211,7 @@ public sealed class StateMachine
     }
 
     /// <summary>
-    /// Adds the next entry to <see cref="LogTail"/>. The caller then passes its encoded form to
+    /// Adds the next entry to <see cref="LogTail"/>. The caller encodes it first, and then passes that to
     /// <see cref="LogStore.Append"/>. The entry stays hidden from <see cref="Visible"/> until
     /// <see cref="MakeVisible"/>.
     /// </summary>
@@ -222,9 +222,9 @@ public sealed class StateMachine
         if (entry.Fragment is { Type: Fragment.Types.Kind.Data } fragment)
         {
             fragment.Data = ByteString.Empty; // The assembler has a copy.
-            entry.Receipt = ByteString.Empty; // A recovery reads it from the log.
         }
 
+        entry.Receipt = ByteString.Empty; // A recovery reads it from the log.
         Writer.Add(entry);
         Idempotency.Add(entry);
         if (IsBulkWrite(entry))

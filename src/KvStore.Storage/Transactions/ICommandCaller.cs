@@ -5,9 +5,6 @@ namespace KvStore.Storage;
 /// </summary>
 public interface ICommandCaller
 {
-    /// <summary>Whether the client's commands do not count as uses of their keys (<c>CLIENT NO-TOUCH</c>).</summary>
-    bool IsNoTouch => false;
-
     /// <summary>Ends the client's long-running command if it is no longer wanted. Thread-safe.</summary>
     /// <param name="steps">The <see cref="ExecutionBudget.Steps"/> that it has taken.</param>
     /// <exception cref="ExecutionAbortedException">It must end.</exception>

@@ -10,7 +10,7 @@ public static class IdleTimeOperations
     public static ReadResult ReadForUpdate(this Transaction txn, ReadOnlySpan<byte> key)
     {
         var row = txn.Read(key);
-        if (row.Value is not null && txn.Caller?.IsNoTouch != true)
+        if (row.Value is not null && !txn.IsNoTouch)
         {
             txn.ResetIdleTime(key);
         }

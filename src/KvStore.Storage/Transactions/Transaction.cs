@@ -8,9 +8,9 @@ namespace KvStore.Storage;
 /// </summary>
 /// <remarks>
 /// <para>
-/// Transactions use optimistic concurrency control (H. T. Kung and J. T. Robinson, 1981). A write command executes
-/// against the log tail off the replication loop, because its reads may block on disk. The loop then calls
-/// <see cref="Validate"/>. If that fails, the command is re-executed.
+/// A write normally runs on the replication loop, where nothing interleaves. One that needs the disk or takes long runs
+/// on another thread, with optimistic concurrency control (H. T. Kung and J. T. Robinson, 1981): the loop then calls
+/// <see cref="Validate"/>, and if that fails, the command runs again.
 /// </para>
 /// <para>
 /// The lifecycle is <see cref="Begin"/>, the command handler, <see cref="CreateEntry"/> and <see cref="Validate"/>. Any
@@ -141,6 +141,9 @@ public sealed class Transaction(KeySource source)
     /// </summary>
     public ICommandCaller? Caller { get; set; }
 
+    /// <summary>Whether reading a key does not count as using it. <see cref="Begin"/> resets it.</summary>
+    public bool IsNoTouch { get; set; }
+
     /// <summary>The keyspace hits and misses of top-level reads, for <c>INFO stats</c>.</summary>
     public (int Hits, int Misses) Lookups { get; private set; }
 
@@ -216,6 +219,7 @@ public sealed class Transaction(KeySource source)
     {
         Pinned = pinned;
         HasCacheMiss = false;
+        IsNoTouch = false;
         SideEffects = null;
         Reset(nowUs);
     }
@@ -490,7 +494,7 @@ public sealed class Transaction(KeySource source)
 
     /// <summary>
     /// Sets <see cref="Entry"/> to a log entry with all writes, which lacks only its position. The executing thread
-    /// calls this, so that the replication loop does not have to sort and pack the rows.
+    /// calls this, so that the replication loop does not have to sort and pack the rows of a long command.
     /// </summary>
     /// <exception cref="InvalidDataException">The nodes could not apply the entry; it must not be logged.</exception>
     public void CreateEntry()

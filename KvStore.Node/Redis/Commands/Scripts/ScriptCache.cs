@@ -108,10 +108,10 @@ internal static class ScriptCache
     /// <summary>Makes a node log the <see cref="UnsharedScripts"/> of all nodes whenever it leads.</summary>
     public static void AcceptShared(Replica replica) => replica.ReadIndexServer.LogScripts = (scripts, complete) =>
     {
-        var write = new PendingCommand(key: [], arrivedAt: 0) { Execute = AddAll };
+        var write = new PendingCommand(key: default, arrivedAt: 0) { Execute = AddAll };
         write.Completion.GetAwaiter().UnsafeOnCompleted(() => replica.Post(
             _ => complete(write.Result is WriteResult.Success or WriteResult.Unchanged)));
-        _ = replica.Executor.SubmitAsync(write);
+        replica.Commands.Submit(write);
 
         void AddAll(Transaction txn)
         {

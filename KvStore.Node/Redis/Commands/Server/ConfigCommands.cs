@@ -263,13 +263,12 @@ internal static class ConfigCommands
             return false;
         }
 
-        var command = new PendingCommand(key: [], server.Time.GetTimestamp())
+        var command = new PendingCommand(key: default, server.Time.GetTimestamp())
         {
             Execute = txn => txn.SetParameters(parameters),
             RequiresCommit = true,
         };
-        await server.Executor.SubmitAsync(command);
-        return await command.Completion is WriteResult.Success or WriteResult.Unchanged;
+        return await server.Queue.RunAsync(command) is WriteResult.Success or WriteResult.Unchanged;
     }
 
     private static KeyspaceEventFlags GetKeyspaceEvents(RedisConnection connection) =>

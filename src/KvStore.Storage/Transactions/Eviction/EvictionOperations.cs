@@ -25,7 +25,7 @@ public static class EvictionOperations
     public static ReadResult Use(this Transaction txn, ReadOnlySpan<byte> key)
     {
         var row = txn.Read(key);
-        if (txn.Caller?.IsNoTouch != true)
+        if (!txn.IsNoTouch)
         {
             txn.Touch(key, exists: row.Value is not null);
         }

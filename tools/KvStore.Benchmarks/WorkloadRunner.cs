@@ -10,10 +10,11 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
     private const int LoadConnections = 4;
     private const double MaxRepeatableLatencyMs = 2000;
 
-    // KvStore and Garnet are JIT-compiled, and need longer to reach their full speed than Redis and Valkey.
-    private const double JitWarmUpRounds = 1.5;
+    // KvStore and Garnet are JIT-compiled, and need longer to reach their full speed than Redis and Valkey. Hot
+    // code is compiled twice: to collect a profile, and then with it.
+    private const double JitWarmUpRounds = 3;
     private const double NativeWarmUpRounds = 0.2;
-    private const double FirstJitWarmUpRounds = 15; // The first read and the first write compile what all others share.
+    private const double FirstJitWarmUpRounds = 30; // The first read and the first write compile what all others share.
 
     private readonly HashSet<(LocalCluster Cluster, DataSet Data)> _loaded = [];
     private readonly HashSet<(LocalCluster Cluster, bool HasWrites)> _compiled = [];

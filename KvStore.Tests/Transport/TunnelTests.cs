@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
+using System.Runtime.InteropServices;
 using System.Threading.Channels;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
@@ -47,6 +48,19 @@ public sealed class TunnelTests : IAsyncLifetime
         _client.Dispose();
         _threads.Dispose();
         _runtimeSockets.Dispose();
+    }
+
+    // A client that blocks keeps the buffer of its request.
+    [Fact]
+    public async Task A_short_message_is_received_into_a_small_buffer()
+    {
+        var (near, far) = await OpenAsync();
+
+        await near.Output.WriteAsync(new byte[40]);
+        var received = await far.Input.ReadAsync().AsTask().WaitAsync(Deadline);
+
+        Assert.True(MemoryMarshal.TryGetArray(received.Buffer.First, out var segment));
+        Assert.InRange(segment.Array!.Length, 40, 1 << 10);
     }
 
     [Fact]

@@ -6,6 +6,9 @@ namespace KvStore.Transport;
 /// </summary>
 internal interface INonBlockingSocket
 {
+    /// <summary>How much a receive would return now at most, if that is known without a system call.</summary>
+    int MaxAvailableBytes => int.MaxValue;
+
     /// <summary>
     /// Whether the calling thread can process this connection's input. The thread of a different poller cannot: it came
     /// here only to write a reply, and its own sockets are waiting.

@@ -16,6 +16,7 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
     : PipeReader, IValueTaskSource<ReadResult>
 {
     private const int BufferBytes = 16 << 10;
+    private const int MinBufferBytes = 512;
 
     private static readonly TimeSpan RoomCheckInterval = TimeSpan.FromSeconds(1);
 
@@ -315,7 +316,9 @@ internal sealed class SocketReader(INonBlockingSocket socket, MemoryAccount? acc
         var unread = _end - _start;
         if (_buffer is null)
         {
-            _buffer = BufferPool.Rent(_hasBacklog ? BacklogTurnBytes : BufferBytes);
+            // A blocked command keeps its buffer, so thousands of clients that block must not each get a large one.
+            var neededBytes = _ahead is null ? Math.Max(socket.MaxAvailableBytes + 1L, MinBufferBytes) : long.MaxValue;
+            _buffer = BufferPool.Rent((int)Math.Min(neededBytes, _hasBacklog ? BacklogTurnBytes : BufferBytes));
         }
         else if (_end == _buffer.Length)
         {

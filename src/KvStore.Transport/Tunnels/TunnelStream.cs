@@ -81,6 +81,9 @@ public sealed class TunnelStream : DefaultConnectionContext, IDuplexPipe, INonBl
     bool INonBlockingSocket.CanContinueInline =>
         Poller.Current is not { } current || current == _tunnel.Link.Poller;
 
+    // It is read without the lock, and so can be off. The reader then needs another turn, or has room to spare.
+    int INonBlockingSocket.MaxAvailableBytes => Math.Max(_end - _start, 0);
+
     void INonBlockingSocket.Post(IThreadPoolWorkItem work) => _tunnel.Post(work);
 
     void INonBlockingSocket.ScheduleRead() => _tunnel.Post(this);

@@ -30,6 +30,7 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
 
     private const int OverheadBytes = 320; // This object, its lock and key, and its share of the table's slots.
     private const int MaxSmallBytes = 32 << 10; // A tree up to this cost is evicted as a whole.
+    private const int StepsPerRow = 5; // Of a scattered write, which copies a leaf.
     private const int MaxSpareCapacity = 1 << 10;
 
     [ThreadStatic]
@@ -75,8 +76,10 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
 
     /// <summary>Returns the tree as of a log index.</summary>
     /// <param name="visibleIndex">An index up to which all entries are visible.</param>
+    /// <param name="maxSteps">The reader's <see cref="ExecutionBudget.MaxSteps"/>.</param>
     /// <returns>Null if the disk has moved past that index.</returns>
-    public TreeSnapshot? Open(CacheTable table, long index, long visibleIndex)
+    /// <exception cref="ExecutionInterruptedException">Writing the latest changes into it takes more.</exception>
+    public TreeSnapshot? Open(CacheTable table, long index, long visibleIndex, long maxSteps = long.MaxValue)
     {
         TreeSnapshot snapshot;
         lock (_lock)
@@ -93,6 +96,11 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
             if (source?.Version == version)
             {
                 return source;
+            }
+
+            if (id.IsCollection && source is not null && CountBulkRows(change, source.Value) * StepsPerRow > maxSteps)
+            {
+                throw new ExecutionInterruptedException(Interruption.OverBudget);
             }
 
             snapshot = Advance(source ?? new TreeSnapshot(_appliedVersion, RowTree.NotLoaded), change);
@@ -253,6 +261,19 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
             UpdateCharge(table);
             return _sweepPosition is null;
         }
+    }
+
+    // A write leaves the tree to its next reader. After a bulk write that is too much work for a shared thread, whereas
+    // small writes cannot pile up, because every apply advances the tree.
+    private static long CountBulkRows(Change? last, in TreeSnapshot snapshot)
+    {
+        var rows = 0L;
+        for (var change = last; change?.Owner.Index > snapshot.Version; change = change.Older)
+        {
+            rows += change.Owner.Entry.RowCount is >= RowBlock.MinLargeRows and var count ? count : 0;
+        }
+
+        return rows;
     }
 
     // Returns the latest cached snapshot at or before a version.

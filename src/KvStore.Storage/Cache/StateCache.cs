@@ -153,9 +153,9 @@ internal sealed class StateCache(
 
     /// <summary>Returns a tree as of a log index, which for a collection is that of its key.</summary>
     /// <returns>Null if the disk may have moved past the index.</returns>
-    public TreeSnapshot? OpenTree(TreeId id, long index, ReadStart start)
+    public TreeSnapshot? OpenTree(TreeId id, long index, ReadStart start, long maxSteps)
     {
-        var snapshot = GetTrustedTree(id, start)?.Open(Table, index, Entries.VisibleIndex);
+        var snapshot = GetTrustedTree(id, start)?.Open(Table, index, Entries.VisibleIndex, maxSteps);
         return snapshot is { } opened && id.IsCollection ? opened with { Version = index } : snapshot;
     }
 

@@ -292,7 +292,7 @@ public sealed class OrderedRows
 
     private bool TryOpenCached(long version)
     {
-        if (_txn.Cache?.OpenTree(Id, version, Start) is not { } snapshot)
+        if (_txn.Cache?.OpenTree(Id, version, Start, _txn.Budget.MaxSteps) is not { } snapshot)
         {
             return false;
         }

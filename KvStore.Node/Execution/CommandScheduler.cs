@@ -413,14 +413,16 @@ internal sealed class CommandScheduler(
                 return command;
             }
 
+            var wasAhead = command.Wait.Reason == WaitReason.EarlierCommand;
+            var keptBytes = Math.Max(command.Transaction?.Budget.WrittenBytes ?? 0, command.ReplyBytes);
+            if (wasAhead && keptBytes > (4 * command.RequestBytes) + MaxBytesAhead)
+            {
+                command.DiscardExecution(); // Its client is charged only for the request.
+            }
+
             if (command.Pipeline is not { } pipeline || pipeline.Current == command)
             {
                 Resume(command);
-            }
-            else if (command.Transaction?.Budget.WrittenBytes + command.ReplyBytes
-                > (4 * command.RequestBytes) + MaxBytesAhead)
-            {
-                command.DiscardExecution(); // Its client is charged only for the request.
             }
         }
 

@@ -155,7 +155,7 @@ internal class PendingCommand(ReadOnlyMemory<byte> key, long arrivedAt) : IComma
     /// <summary>Set by admission: the headroom for which the write waits.</summary>
     public long NeededBytes { get; set; }
 
-    /// <summary>The memory that the reply of the latest run holds, if that is worth counting.</summary>
+    /// <summary>The memory of the latest run's reply; <see cref="long.MaxValue"/> if there was not enough.</summary>
     public virtual long ReplyBytes => 0;
 
     /// <summary>Gives the command the transaction of its next run.</summary>
@@ -167,6 +167,7 @@ internal class PendingCommand(ReadOnlyMemory<byte> key, long arrivedAt) : IComma
 
         // A blocking command can keep state between runs, so it must not mistake a miss for a missing key.
         txn.ContinuesAfterCacheMiss = BlockingKeys is null;
+        txn.IsBlocking = BlockingKeys is not null;
         Transaction = txn;
     }
 

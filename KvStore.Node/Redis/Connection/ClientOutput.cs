@@ -33,6 +33,10 @@ internal sealed class ClientOutput(RedisConnection connection)
     /// <summary>Whether so much has been written that it must be sent before the next request executes.</summary>
     public bool IsLarge => _replies.Output.UnflushedBytes > SendThresholdBytes || _writing.Bytes != 0;
 
+    private bool CanWait => connection is { IsCloseRequested: false, IsAbandoned: false, IsDisposed: false }
+        && connection.Relay?.Delivery.IsAbandoned != true
+        && connection.Server.Status.IsWritableLeader;
+
     /// <summary>
     /// Keeps the room of a reply that is about to be written, until the transport has charged for it. Thread-safe.
     /// </summary>
@@ -54,9 +58,7 @@ internal sealed class ClientOutput(RedisConnection connection)
     /// <param name="queuePosition">How many replies precede that of the command.</param>
     public bool MustHoldBack(long queuePosition) =>
         (IsBackedUp || (_replies.HasLargeReplies && _replies.DequeuedTotal < queuePosition))
-        && connection is { IsCloseRequested: false, IsAbandoned: false, IsDisposed: false }
-        && connection.Relay?.Delivery.IsAbandoned != true
-        && connection.Server.Status.IsWritableLeader;
+        && CanWait;
 
     /// <summary>Waits while <see cref="MustHoldBack"/>. Any thread may call it, for one command at a time.</summary>
     public async Task WaitForRoomAsync(long queuePosition)
@@ -66,7 +68,9 @@ internal sealed class ClientOutput(RedisConnection connection)
         {
             var sent = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
             Interlocked.Exchange(ref _sent, sent);
-            if (!MustHoldBack(queuePosition))
+
+            // The command has passed the check for a pause long ago.
+            if (!MustHoldBack(queuePosition) && !(connection.Server.Pause.IsActive && CanWait))
             {
                 break;
             }
@@ -77,6 +81,7 @@ internal sealed class ClientOutput(RedisConnection connection)
         }
 
         _sent = null;
+        connection.Aborts.OnWaitEnded();
         connection.ReadAhead(isEnabled: false);
     }
 

@@ -18,8 +18,17 @@ internal sealed class CommandAborts(RedisConnection connection)
     private volatile bool _hasAbortedForKill;
     private long _shutdownTimestamp;
 
-    /// <summary>The reply to the commands behind one that a kill has ended, which must not run; else null.</summary>
+    /// <summary>The reply to the commands that a kill keeps from running; else null.</summary>
     public Reply? Refusal => _hasAbortedForKill ? Reply.Error(KilledError) : default(Reply?);
+
+    /// <summary>Keeps the commands that have waited for their client from running, if it has been killed.</summary>
+    public void OnWaitEnded()
+    {
+        if (connection.IsKilled)
+        {
+            _hasAbortedForKill = true;
+        }
+    }
 
     /// <inheritdoc cref="ICommandCaller.ThrowIfAborted"/>
     public void ThrowIfAborted(long steps)

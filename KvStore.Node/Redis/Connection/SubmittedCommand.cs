@@ -28,6 +28,7 @@ internal sealed class SubmittedCommand : PendingCommand, IPendingReply, IRelayed
     private readonly Activity? _span;
     private Reply _reply; // From the most recent execution.
     private bool _hasLargeReply;
+    private bool _lackedMemory;
     private (int Hits, int Misses) _lookups;
     private MemoryCharge _replyCharge;
     private StrongBox<Reply>? _unblockReply; // Set once: by Unblock, or when it is too late for that.
@@ -93,7 +94,7 @@ internal sealed class SubmittedCommand : PendingCommand, IPendingReply, IRelayed
 
     public long Bytes => RequestBytes;
 
-    public override long ReplyBytes => _replyCharge.Bytes;
+    public override long ReplyBytes => _lackedMemory ? long.MaxValue : _replyCharge.Bytes;
 
     /// <summary>How many replies the connection has to write before this one; null if it does not pipeline.</summary>
     public long? QueuePosition { private get; set; }
@@ -367,7 +368,8 @@ internal sealed class SubmittedCommand : PendingCommand, IPendingReply, IRelayed
             CallerEffects.DiscardMonitorLines(txn); // A monitor must not make a command fail.
         }
 
-        if (!isCharged && !TryChargeReply(bytes))
+        _lackedMemory = !isCharged && !TryChargeReply(bytes);
+        if (_lackedMemory)
         {
             txn.Rollback();
             LargeReply = null;

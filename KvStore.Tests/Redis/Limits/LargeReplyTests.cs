@@ -13,6 +13,8 @@ namespace KvStore.Tests.Redis;
 /// <summary>Tests that a node accounts for the memory of large replies, and releases it.</summary>
 public sealed class LargeReplyTests(TwoNodeCluster shared) : IClassFixture<TwoNodeCluster>
 {
+    private const int HeldBytes = 900_000;
+    private const int HeldCount = 200;
     private const int ValueBytes = 32 << 20;
 
     [Fact]
@@ -72,25 +74,30 @@ public sealed class LargeReplyTests(TwoNodeCluster shared) : IClassFixture<TwoNo
     [Fact]
     public async Task Pipelined_writes_with_large_replies_wait_for_a_client_that_reads_late()
     {
-        const int Bytes = 900_000;
-        const int Count = 200;
-        await using var cluster = await TestCluster.StartAsync(
-            new TestCluster { Size = 2, Settings = { ["CLIENT_MEMORY_MB"] = "64" } });
+        await using var cluster = await StartWithLittleMemoryAsync();
         using var client = await cluster.Leader.ConnectRedisAsync();
-        var connection = await FindConnectionAsync(cluster, client);
-        await client.ExecuteAsync($"SETRANGE big {Bytes - 1} x");
 
-        await client.SendPipelineAsync([.. Enumerable.Repeat("GETEX big EX 1000", Count)]);
-        await Eventually.IsTrueAsync("the output to back up", () => Task.FromResult(connection.Output.IsBackedUp));
-        await Eventually.IsTrueAsync(
-            "the pipeline to wait",
-            () => cluster.Leader.Services.GetRequiredService<ReplicationLoop>().QueryAsync(
-                _ => connection.Replies.Pipeline.Current?.Wait.Reason == WaitReason.Client));
+        await SendUntilHeldBackAsync(cluster, client);
 
-        for (var i = 0; i < Count; i++)
+        for (var i = 0; i < HeldCount; i++)
         {
-            Assert.StartsWith($"${Bytes} ", await client.ReadReplyAsync(), StringComparison.Ordinal);
+            Assert.StartsWith($"${HeldBytes} ", await client.ReadReplyAsync(), StringComparison.Ordinal);
         }
+
+        Assert.Equal("+OK", await client.ReadReplyAsync());
+    }
+
+    [Fact]
+    public async Task The_writes_that_wait_for_a_client_do_not_run_once_it_is_killed()
+    {
+        await using var cluster = await StartWithLittleMemoryAsync();
+        using var client = await cluster.Leader.ConnectRedisAsync();
+        var connection = await SendUntilHeldBackAsync(cluster, client);
+
+        Assert.Equal(":1", await cluster.Leader.ExecuteAsync($"CLIENT KILL ID {connection.Id}"));
+
+        await Eventually.IsTrueAsync("its commands to end", () => Task.FromResult(connection.IsDisposed));
+        Assert.Equal(":0", await cluster.Leader.ExecuteAsync("EXISTS last"));
     }
 
     [Fact]
@@ -142,6 +149,22 @@ public sealed class LargeReplyTests(TwoNodeCluster shared) : IClassFixture<TwoNo
             CallerEffects.GetOrCreate(txn, connection).AddScriptCall(request, txn);
             return Reply.Ok;
         }
+    }
+
+    private static Task<TestCluster> StartWithLittleMemoryAsync() =>
+        TestCluster.StartAsync(new TestCluster { Size = 2, Settings = { ["CLIENT_MEMORY_MB"] = "64" } });
+
+    private static async Task<RedisConnection> SendUntilHeldBackAsync(TestCluster cluster, RedisClient client)
+    {
+        var connection = await FindConnectionAsync(cluster, client);
+        await client.ExecuteAsync($"SETRANGE big {HeldBytes - 1} x");
+        await client.SendPipelineAsync([.. Enumerable.Repeat("GETEX big EX 1000", HeldCount), "SET last 1"]);
+        await Eventually.IsTrueAsync("the output to back up", () => Task.FromResult(connection.Output.IsBackedUp));
+        await Eventually.IsTrueAsync(
+            "the pipeline to wait",
+            () => cluster.Leader.Services.GetRequiredService<ReplicationLoop>().QueryAsync(
+                _ => connection.Replies.Pipeline.Current?.Wait.Reason == WaitReason.Client));
+        return connection;
     }
 
     private static async Task<RedisConnection> FindConnectionAsync(TestCluster cluster, RedisClient client)

@@ -265,12 +265,15 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
 
     // A write leaves the tree to its next reader. After a bulk write that is too much work for a shared thread, whereas
     // small writes cannot pile up, because every apply advances the tree.
-    private static long CountBulkRows(Change? last, in TreeSnapshot snapshot)
+    private long CountBulkRows(Change? last, in TreeSnapshot snapshot)
     {
         var rows = 0L;
         for (var change = last; change?.Owner.Index > snapshot.Version; change = change.Older)
         {
-            rows += change.Owner.Entry.RowCount is >= RowBlock.MinLargeRows and var count ? count : 0;
+            if (change.Owner.Entry.Block is { Count: >= RowBlock.MinLargeRows } block)
+            {
+                rows += block.LowerBound(ElementRow.GetRange(id.CollectionId).End) - block.LowerBound(id.Prefix);
+            }
         }
 
         return rows;

@@ -292,7 +292,8 @@ public sealed class OrderedRows
 
     private bool TryOpenCached(long version)
     {
-        if (_txn.Cache?.OpenTree(Id, version, Start, _txn.Budget.MaxSteps) is not { } snapshot)
+        var maxSteps = _txn.IsBlocking ? long.MaxValue : _txn.Budget.MaxSteps;
+        if (_txn.Cache?.OpenTree(Id, version, Start, maxSteps) is not { } snapshot)
         {
             return false;
         }

@@ -99,6 +99,12 @@ public sealed class Transaction(KeySource source)
     public bool ContinuesAfterCacheMiss { get; set; }
 
     /// <summary>
+    /// Whether the command waits in line with other blocked clients. It would lose its place on another thread, and so
+    /// stays where it is while a cached tree catches up with a bulk write.
+    /// </summary>
+    public bool IsBlocking { get; set; }
+
+    /// <summary>
     /// Whether the transaction has continued after a cache miss. The result is then wrong, and <see cref="Validate"/>
     /// fails.
     /// </summary>

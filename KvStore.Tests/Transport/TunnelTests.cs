@@ -56,8 +56,9 @@ public sealed class TunnelTests : IAsyncLifetime
     {
         var (near, far) = await OpenAsync();
 
-        await near.Output.WriteAsync(new byte[40]);
-        var received = await far.Input.ReadAsync().AsTask().WaitAsync(Deadline);
+        var canceled = TestContext.Current.CancellationToken;
+        await near.Output.WriteAsync(new byte[40], canceled);
+        var received = await far.Input.ReadAsync(canceled).AsTask().WaitAsync(Deadline, canceled);
 
         Assert.True(MemoryMarshal.TryGetArray(received.Buffer.First, out var segment));
         Assert.InRange(segment.Array!.Length, 40, 1 << 10);

@@ -15,7 +15,7 @@ internal class PendingCommand(ReadOnlyMemory<byte> key, long arrivedAt) : IComma
 {
     private static readonly Action Published = static () => { };
 
-    private Action? _onPublished; // Published once the result is.
+    private Action? _onPublished; // The waiting callbacks, and then the marker Published.
     private ISideEffects? _sideEffects;
 
     /// <summary>The <see cref="ICommandHandler"/>, whose writes become one entry, unless a subclass has one.</summary>
@@ -329,7 +329,7 @@ internal class PendingCommand(ReadOnlyMemory<byte> key, long arrivedAt) : IComma
     {
     }
 
-    /// <summary>Releases the reply of the latest run, because the command is going to run again.</summary>
+    /// <summary>Releases the reply of the latest run, which no client is going to get.</summary>
     public virtual void DiscardReply()
     {
     }

@@ -49,7 +49,7 @@ internal sealed class CallerEffects(MonitorFeed monitors, bool isReader) : ISide
         if (_monitorLines is not null)
         {
             monitors.Feed(_monitorLines.WrittenMemory, isReader);
-            _monitorLines = null; // The command can outlive its reply.
+            _monitorLines = null; // The command still refers to this object.
         }
     }
 }

@@ -69,7 +69,7 @@ internal sealed class ClientOutput(RedisConnection connection)
             var sent = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
             Interlocked.Exchange(ref _sent, sent);
 
-            // The command has passed the check for a pause long ago.
+            // A CLIENT PAUSE may have begun since the request was read.
             if (!MustHoldBack(queuePosition) && !(connection.Server.Pause.IsActive && CanWait))
             {
                 break;

@@ -53,7 +53,7 @@ internal sealed class LogAppender(
         }
     }
 
-    /// <summary>Forgets a batch that a failure of the store has interrupted. Its writes will not be proposed.</summary>
+    /// <summary>Empties the batch, once it is proposed or a failure of the store has interrupted it.</summary>
     public void DiscardBatch()
     {
         _batchCount = 0;

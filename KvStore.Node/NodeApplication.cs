@@ -91,6 +91,7 @@ internal static class NodeApplication
         admin.MapMemberEndpoints();
         admin.MapRecoveryEndpoints();
         admin.MapScrubEndpoints();
+        admin.MapSlowLogEndpoint();
         app.UseSharding(admin);
         return app;
     }

@@ -83,7 +83,7 @@ internal sealed class CommandExecutor(KeySource logTail, CommandRunner runner, C
             var startedAt = clock.Elapsed;
             var result = Run(command, mode, pinned is null ? clock.NowUs : pinnedAtUs, pinned);
             pinned?.Dispose();
-            command.RunTime = clock.Elapsed - startedAt;
+            command.AddRunTime(clock.Elapsed - startedAt);
             onFinished(result);
             Interlocked.Decrement(ref _offloadedCount);
         });

@@ -94,7 +94,13 @@ internal class PendingCommand(ReadOnlyMemory<byte> key, long arrivedAt) : IComma
     public bool IsExecuted { get; private set; }
 
     /// <summary>How long the latest run has taken.</summary>
-    public TimeSpan RunTime { get; set; }
+    public TimeSpan RunTime { get; private set; }
+
+    /// <summary>How long all runs since <see cref="ArrivedAt"/> have taken, with the interrupted ones.</summary>
+    public TimeSpan TotalRunTime { get; private set; }
+
+    /// <summary>The monotonic time at which the loop has last handled the command; zero until it has.</summary>
+    public TimeSpan ProposedAt { get; set; }
 
     /// <summary>The <see cref="ExecutionBudget.Steps"/> of that run.</summary>
     public long Steps { get; private set; }
@@ -176,6 +182,13 @@ internal class PendingCommand(ReadOnlyMemory<byte> key, long arrivedAt) : IComma
     /// <see cref="Replication.Replica.EndWait"/> later.
     /// </summary>
     public virtual bool StartWaitingForClient() => false;
+
+    /// <summary>Records how long a run has taken, however it has ended.</summary>
+    public void AddRunTime(TimeSpan time)
+    {
+        RunTime = time;
+        TotalRunTime += time;
+    }
 
     /// <summary>Records that the handler has returned.</summary>
     public void OnExecuted()
@@ -269,6 +282,7 @@ internal class PendingCommand(ReadOnlyMemory<byte> key, long arrivedAt) : IComma
         MoveTo(Queued, isAllowed: State is Blocked);
         BlockSequence = 0;
         ArrivedAt = timestamp;
+        TotalRunTime = TimeSpan.Zero;
     }
 
     /// <summary>Ensures that no later write wakes the command, and that it does not block again. Thread-safe.</summary>

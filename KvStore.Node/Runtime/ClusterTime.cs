@@ -19,7 +19,7 @@ internal sealed class ClusterTime(TimeProvider time)
     private long? _leaderTerm;
 
     /// <summary>The monotonic time since this instance was created. The Raft core's timers use this scale.</summary>
-    public TimeSpan Elapsed => new((long)((time.GetTimestamp() - _startedAt) * _ticksPerTimestamp));
+    public TimeSpan Elapsed => ToElapsed(time.GetTimestamp());
 
     /// <summary>The cluster time, in milliseconds.</summary>
     public long NowMs => NowUs / 1_000;
@@ -65,6 +65,9 @@ internal sealed class ClusterTime(TimeProvider time)
     /// <summary>Makes all later readings exceed a time that a client has been given. Call it on the loop.</summary>
     public void AdvancePast(long timeUs) =>
         Volatile.Write(ref _minTimeTicks, Math.Max(_minTimeTicks, (timeUs + 1) * TimeSpan.TicksPerMicrosecond));
+
+    /// <summary>Converts a timestamp to the scale of <see cref="Elapsed"/>.</summary>
+    public TimeSpan ToElapsed(long timestamp) => new((long)((timestamp - _startedAt) * _ticksPerTimestamp));
 
     /// <summary>Converts a current value of <see cref="Elapsed"/> to cluster time.</summary>
     public long ToClusterTimeUs(TimeSpan elapsed) =>

@@ -187,6 +187,19 @@ public sealed class ShardToolTests : IAsyncLifetime
         result => result.Output,
         $"a status with {pattern}");
 
+    [Fact]
+    public async Task The_largest_keys_and_the_slow_commands_of_all_shards_are_listed()
+    {
+        (await RunAsync("shard exec CONFIG SET slowlog-log-slower-than 0")).AssertSuccess();
+        await _first.Primary.ExecuteAsync("SET b short");
+        await _second.Primary.ExecuteAsync("SET a much-longer");
+
+        Assert.Matches(@"(?s)'a'.*'b'.* 2\s+$", (await RunAsync("bigkeys")).AssertSuccess().Output);
+        var slow = (await RunAsync("slowlog --count 100")).AssertSuccess().Output;
+        Assert.Matches("shard1/leader .* SET b short", slow);
+        Assert.Matches("shard2/leader .* SET a much-longer", slow);
+    }
+
     private Task<CliResult> RunAsync(string arguments) => KvStoreCli.RunAsync(
         [.. arguments.Split(' '), "--node", _first.Nodes.GetUrl("leader")],
         new() { ["CLUSTER_SECRET"] = TestShard.Secret });

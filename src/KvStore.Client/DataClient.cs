@@ -21,6 +21,15 @@ public sealed class DataClient(NodeClient nodes, int database)
         return nodes.SendAsync<KeyPage>(request, ReadTimeout, cancellationToken);
     }
 
+    /// <summary>Summarizes the keys from a <see cref="SizePage.NextBase64"/>, or else from the first.</summary>
+    /// <param name="limit">How many of the largest to list.</param>
+    public Task<SizePage> MeasureAsync(Uri node, byte[]? start, int limit, CancellationToken cancellationToken)
+    {
+        var path = $"/admin/data/sizes?db={database}&limit={limit}";
+        var request = nodes.Get(node, start is null ? path : $"{path}&start_base64={Encode(start)}");
+        return nodes.SendAsync<SizePage>(request, ReadTimeout, cancellationToken);
+    }
+
     /// <summary>Reads 1 to 50 elements of a key, from a <see cref="ValuePage.Next"/> or else the start.</summary>
     public Task<ValuePage> ReadAsync(
         Uri node, byte[] key, string? cursor, int limit, CancellationToken cancellationToken)

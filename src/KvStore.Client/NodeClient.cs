@@ -213,6 +213,10 @@ public sealed class NodeClient(HttpMessageInvoker http)
         Uri leader, EvictionChange change, CancellationToken cancellationToken) =>
         SendAsync<EvictionInfo>(Post(leader, "/config/eviction", change), OperationTimeout, cancellationToken);
 
+    /// <summary>Returns the slow commands that a node knows of.</summary>
+    public Task<SlowLogInfo> GetSlowLogAsync(Uri node, CancellationToken cancellationToken) =>
+        SendAsync<SlowLogInfo>(Get(node, "/admin/slowlog"), StatusTimeout, cancellationToken);
+
     /// <summary>Gets where a node's backups and its Redis listener are.</summary>
     public Task<LocationsInfo> GetLocationsAsync(Uri node, CancellationToken cancellationToken) =>
         SendAsync<LocationsInfo>(Get(node, "/config/locations"), StatusTimeout, cancellationToken);

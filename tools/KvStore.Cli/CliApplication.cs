@@ -157,8 +157,8 @@ internal static class CliApplication
 
                 Environment:
                   NODES, JOIN          Node addresses to use when --node is not given.
-                  CLUSTER_SECRET       For member, transfer-leader, eviction, shard, backup
-                                       create, snapshot save, export and recover.
+                  CLUSTER_SECRET       For slowlog, bigkeys, member, transfer-leader, eviction,
+                                       shard, backup create, snapshot save, export and recover.
                   CLUSTER_SECRET_FILE  A file that contains the secret.
                   REDIS_PASSWORD       Takes the secret's place if the cluster has none.
                   TLS_CA_CERT_FILE     Certificate authorities to trust (PEM).
@@ -175,9 +175,9 @@ internal static class CliApplication
             Options = { help, new VersionOption() },
             Subcommands =
             {
-                new StatusCommand(context), new TransferLeaderCommand(context), member, eviction, backup, snapshot,
-                shard, new RecoverCommand(context), new ImportCommand(context),
-                new ExportCommand(context),
+                new StatusCommand(context), new SlowLogCommand(context), new BigKeysCommand(context),
+                new TransferLeaderCommand(context), member, eviction, backup, snapshot, shard,
+                new RecoverCommand(context), new ImportCommand(context), new ExportCommand(context),
             },
         };
     }

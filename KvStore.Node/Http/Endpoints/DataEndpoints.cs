@@ -21,6 +21,10 @@ internal static class DataEndpoints
             .WithSummary("List a page of keys with their types, sizes and TTLs")
             .WithDatabase()
             .Produces<KeyPage>();
+        admin.MapGet("/data/sizes", MeasureAsync)
+            .WithSummary("Summarize the sizes of a page of keys, and list the largest")
+            .WithDatabase()
+            .Produces<SizePage>();
         admin.MapGet("/data/value", ReadValueAsync)
             .WithSummary("Read a page of a value of any type")
             .WithDatabase()
@@ -62,6 +66,23 @@ internal static class DataEndpoints
             {
                 Database = selected,
             };
+        });
+    }
+
+    private static Task<IResult> MeasureAsync(
+        HttpContext context, [FromQuery(Name = "start_base64")] string? startBase64, string? limit)
+    {
+        var start = startBase64 is null ? null : KeyEncoding.ParseBase64("start_base64", startBase64);
+        var count = RequestParameter.ParseLimit(limit, SizePage.MaxLargest);
+        return ReadAsync(context, txn =>
+        {
+            var (keys, next) = KeySurvey.ReadPage(txn, start);
+            var types = keys.GroupBy(key => key.Type)
+                .GroupBy(type => CollectionJson.GetTypeName(type.Key), (name, types) => new TypeTotal(
+                    name, types.Sum(type => type.Count()), types.Sum(type => type.Sum(key => key.SizeBytes))));
+            var largest = keys.OrderByDescending(key => key.SizeBytes).Take(count).Select(key => new SizedKey(
+                StoredKey.Decode(key.Key).ToArray(), CollectionJson.GetTypeName(key.Type), key.Length, key.SizeBytes));
+            return new SizePage([.. types], [.. largest], next);
         });
     }
 

@@ -19,6 +19,7 @@ internal sealed class CallRecorder(RedisConnection connection)
     private long _batchTicks;
     private (int Hits, int Misses) _batchLookups;
     private long _replyBytes;
+    private CommandTimes _awaited;
     private bool _isCurrentRecorded;
     private bool _isCurrentMonitored;
     private bool _isCurrentUntimed;
@@ -33,6 +34,7 @@ internal sealed class CallRecorder(RedisConnection connection)
             field = value;
             Subcommand = null;
             _replyBytes = -1;
+            _awaited = default;
             _isCurrentRecorded = false;
             _isCurrentMonitored = false;
             _isCurrentUntimed = false;
@@ -67,6 +69,9 @@ internal sealed class CallRecorder(RedisConnection connection)
     /// <summary>Leaves the timing to <see cref="RecordLateReply"/>, because the command has yet to run.</summary>
     public void OnSubmitted() => _isCurrentSubmitted = true;
 
+    /// <summary>Notes the times of a write for which the current command has waited.</summary>
+    public void OnAwaited(in CommandTimes times) => _awaited = times;
+
     /// <summary>Adds the key lookups of the current command to the batch.</summary>
     public void RecordLookups((int Hits, int Misses) lookups)
     {
@@ -85,16 +90,16 @@ internal sealed class CallRecorder(RedisConnection connection)
             return;
         }
 
-        var microseconds = submitted.RunTime.TotalMicroseconds;
-        AddToBatch(command, microseconds);
+        var times = submitted.Times;
+        AddToBatch(command, times.Running.TotalMicroseconds);
         if (command.Has(CommandFlags.SkipMonitor))
         {
             return;
         }
 
-        if (microseconds > _server.SlowLog.Threshold)
+        if (_server.SlowLog.Admits(times))
         {
-            Log(_server.SlowLog, GetRequest(), (long)microseconds);
+            LogSlow(GetRequest(), times);
         }
 
         var bytes = reply.CountEncodedBytes();
@@ -151,7 +156,8 @@ internal sealed class CallRecorder(RedisConnection connection)
 
         var now = _server.Time.GetTimestamp();
         var isTimed = !command.Has(CommandFlags.Blocking) && !_isCurrentUntimed;
-        var microseconds = isTimed ? (now - StartedAt) * _microsecondsPerTick : 0;
+        var delay = _awaited.Waiting + _awaited.Replicating;
+        var microseconds = Math.Max(((now - StartedAt) * _microsecondsPerTick) - delay.TotalMicroseconds, 0);
         StartedAt = now;
         if (_replyBytes >= _server.LargeReplyLog.Threshold && !command.Has(CommandFlags.SkipMonitor))
         {
@@ -175,9 +181,10 @@ internal sealed class CallRecorder(RedisConnection connection)
             return;
         }
 
-        if (!_isCurrentSubmitted && microseconds > _server.SlowLog.Threshold)
+        var times = _awaited with { Running = new TimeSpan((long)(microseconds * TimeSpan.TicksPerMicrosecond)) };
+        if (isTimed && !_isCurrentSubmitted && _server.SlowLog.Admits(times))
         {
-            Log(_server.SlowLog, request, (long)microseconds);
+            LogSlow(request, times);
         }
 
         if (request.ByteCount >= _server.LargeRequestLog.Threshold)
@@ -217,11 +224,14 @@ internal sealed class CallRecorder(RedisConnection connection)
         _batchTicks += (long)((microseconds ?? 0) / _microsecondsPerTick);
     }
 
+    private void LogSlow(Arguments request, CommandTimes times) =>
+        Log(_server.SlowLog, request, (long)times.Total.TotalMicroseconds, times);
+
     // The primary endpoint stands for the leader, so it also shows the commands of the leader's own clients.
-    private void Log(CommandLog log, Arguments request, long value)
+    private void Log(CommandLog log, Arguments request, long value, CommandTimes times = default)
     {
         var endpoint = connection.Endpoint ?? (_server.Status.IsLeader ? ProxyEndpoint.Primary : null);
-        var entry = log.Add(request, value, connection.RemoteAddress, connection.Name, endpoint);
+        var entry = log.Add(request, value, connection.RemoteAddress, connection.Name, endpoint, times);
         if (endpoint is not null)
         {
             _server.Queries.Tell(CommandLog.CopyNotice, entry);

@@ -29,6 +29,7 @@ internal sealed class SubmittedCommand : PendingCommand, IPendingReply, IRelayed
     private Reply _reply; // From the most recent execution.
     private bool _hasLargeReply;
     private bool _lackedMemory;
+    private long _answeredAt;
     private (int Hits, int Misses) _lookups;
     private MemoryCharge _replyCharge;
     private StrongBox<Reply>? _unblockReply; // Set once: by Unblock, or when it is too late for that.
@@ -135,6 +136,19 @@ internal sealed class SubmittedCommand : PendingCommand, IPendingReply, IRelayed
     /// <summary>Whether the command is waiting for its keys. The answer can be out of date on another thread.</summary>
     public bool IsBlocked => State == CommandState.Blocked;
 
+    /// <summary>Where the time has gone. Valid once the reply has been taken.</summary>
+    public CommandTimes Times
+    {
+        get
+        {
+            var total = _connection.Server.Time.GetElapsedTime(ArrivedAt, _answeredAt);
+            var answeredAt = _connection.Server.Clock.ToElapsed(_answeredAt);
+            var replicating = ProposedAt > TimeSpan.Zero && ProposedAt < answeredAt ? answeredAt - ProposedAt : default;
+            var waiting = total - TotalRunTime - replicating;
+            return new(TotalRunTime, waiting > TimeSpan.Zero ? waiting : TimeSpan.Zero, replicating);
+        }
+    }
+
     ReceiptWriter IRelayedCommand.Receipts => _connection.Relay!.Receipts;
 
     public (long Term, Reply Reply)? Unconfirmed =>
@@ -164,6 +178,7 @@ internal sealed class SubmittedCommand : PendingCommand, IPendingReply, IRelayed
 
         Submit();
         var reply = await GetReplyAsync();
+        _connection.Calls.OnAwaited(Times);
         await Task.Yield(); // The completing thread has other clients' replies to send.
         return reply;
     }
@@ -231,6 +246,7 @@ internal sealed class SubmittedCommand : PendingCommand, IPendingReply, IRelayed
     private Reply TakeReply()
     {
         var result = Result!;
+        _answeredAt = _connection.Server.Time.GetTimestamp();
         MustBlockAgain = HasWrittenWithoutResult && TrySetUnblockReply(_reply);
         if (MustBlockAgain && Writer is not null)
         {
@@ -424,7 +440,7 @@ internal sealed class SubmittedCommand : PendingCommand, IPendingReply, IRelayed
     {
         var server = _connection.Server;
         var success = result as WriteResult.Success;
-        var duration = server.Time.GetElapsedTime(ArrivedAt);
+        var duration = server.Time.GetElapsedTime(ArrivedAt, _answeredAt);
         server.Metrics.RecordWrite(result.Outcome, duration, success?.Lag ?? default);
         _span?.SetWriteOutcome(result);
         _span?.Dispose();

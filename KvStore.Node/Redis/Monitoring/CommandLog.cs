@@ -7,6 +7,10 @@ namespace KvStore.Node.Redis;
 /// <summary>
 /// The most recent commands that were slow or large, for <c>SLOWLOG</c> and <c>COMMANDLOG</c>. Thread-safe.
 /// </summary>
+/// <remarks>
+/// One slow command or disk delays all writes, and their entries would displace the one that names the cause. So the
+/// slow log keeps only a sample of the <i>delayed</i> commands, which were fast themselves, in at most half its room.
+/// </remarks>
 internal sealed class CommandLog(CommandLogKind kind, string nodeId, ClusterTime clock)
 {
     public const int DefaultThresholdMicroseconds = 10_000;
@@ -21,10 +25,13 @@ internal sealed class CommandLog(CommandLogKind kind, string nodeId, ClusterTime
     private const int MaxArguments = 32;
     private const int MaxArgumentBytes = 128;
 
+    private static readonly TimeSpan SampleInterval = TimeSpan.FromSeconds(1);
+
     private readonly Lock _gate = new();
     private readonly LinkedList<CommandLogEntry> _entries = []; // Newest first.
     private readonly LinkedList<CommandLogEntry> _copies = []; // Of other nodes' entries, newest first.
     private long _lastId = -1;
+    private (TimeSpan Until, TimeSpan Total) _sample; // The latest delayed command that has been logged.
     private volatile int _length = DefaultLength;
 
     /// <summary>Gives the other nodes a copy of an entry.</summary>
@@ -51,9 +58,43 @@ internal sealed class CommandLog(CommandLogKind kind, string nodeId, ClusterTime
         }
     }
 
+    /// <summary>
+    /// Returns whether to add a command to the slow log. A delayed one must be the first for a second, or have taken
+    /// twice as long as the previous one.
+    /// </summary>
+    public bool Admits(in CommandTimes times)
+    {
+        if (times.Total.TotalMicroseconds <= Threshold)
+        {
+            return false;
+        }
+
+        if (!IsDelayed(times))
+        {
+            return true;
+        }
+
+        var now = clock.Elapsed;
+        lock (_gate)
+        {
+            if (now < _sample.Until && times.Total < 2 * _sample.Total)
+            {
+                return false;
+            }
+
+            _sample = (now + SampleInterval, times.Total);
+            return true;
+        }
+    }
+
     /// <summary>Adds an entry, and evicts the oldest ones if the log is full.</summary>
     public CommandLogEntry Add(
-        Arguments request, long value, string clientAddress, string clientName, ProxyEndpoint? endpoint)
+        Arguments request,
+        long value,
+        string clientAddress,
+        string clientName,
+        ProxyEndpoint? endpoint,
+        CommandTimes times = default)
     {
         var arguments = new byte[Math.Min(request.Count, MaxArguments)][];
         for (var i = 0; i < arguments.Length; i++)
@@ -65,7 +106,11 @@ internal sealed class CommandLog(CommandLogKind kind, string nodeId, ClusterTime
         lock (_gate)
         {
             var entry = new CommandLogEntry(
-                kind, nodeId, ++_lastId, clock.NowUs, clock.UnixNowMs, value, arguments, clientAddress, name, endpoint);
+                kind, nodeId, ++_lastId, clock.NowUs, clock.UnixNowMs, value, arguments, clientAddress, name, endpoint)
+            {
+                Times = times,
+                IsDelayed = kind == CommandLogKind.Slow && IsDelayed(times),
+            };
             _entries.AddFirst(entry);
             Trim(_entries);
             return entry;
@@ -97,6 +142,15 @@ internal sealed class CommandLog(CommandLogKind kind, string nodeId, ClusterTime
         static long GetTime(CommandLogEntry entry) => entry.TimeUs;
     }
 
+    /// <summary>Returns this node's entries and its copies of other nodes' entries.</summary>
+    public CommandLogEntry[] GetAll()
+    {
+        lock (_gate)
+        {
+            return [.. _entries, .. _copies];
+        }
+    }
+
     /// <summary>Removes the entries that <see cref="GetNewest"/> returns for an endpoint.</summary>
     public void Clear(ProxyEndpoint? endpoint)
     {
@@ -104,6 +158,7 @@ internal sealed class CommandLog(CommandLogKind kind, string nodeId, ClusterTime
         {
             Remove(_entries, entry => endpoint is null || entry.Endpoint == endpoint);
             Remove(_copies, entry => entry.Endpoint == endpoint);
+            _sample = default;
         }
     }
 
@@ -131,8 +186,17 @@ internal sealed class CommandLog(CommandLogKind kind, string nodeId, ClusterTime
         return [.. argument[..MaxArgumentBytes], .. suffix];
     }
 
+    private bool IsDelayed(in CommandTimes times) =>
+        times.Running.TotalMicroseconds <= Threshold && times.Running < times.Total;
+
     private void Trim(LinkedList<CommandLogEntry> entries)
     {
+        if (entries.First is { Value.IsDelayed: true })
+        {
+            var delayedCount = 0;
+            Remove(entries, entry => entry.IsDelayed && ++delayedCount > _length / 2);
+        }
+
         while (entries.Count > _length)
         {
             entries.RemoveLast();

@@ -19,6 +19,12 @@ internal sealed record CommandLogEntry(
     string ClientName,
     ProxyEndpoint? Endpoint)
 {
+    /// <summary>In the slow log, the parts of <see cref="Value"/>.</summary>
+    public CommandTimes Times { get; init; }
+
+    /// <summary>Whether the command was slow only because it has waited or was replicated.</summary>
+    public bool IsDelayed { get; init; }
+
     /// <summary>Returns the entry in the format of <c>SLOWLOG GET</c>.</summary>
     public Reply ToReply()
     {

@@ -3,10 +3,7 @@ namespace KvStore.Node.Redis;
 /// <summary>What a <see cref="CommandLog"/> measures.</summary>
 internal enum CommandLogKind
 {
-    /// <summary>
-    /// The duration in microseconds. It excludes the time that a command spends blocked, and the time that a write
-    /// spends being persisted and replicated.
-    /// </summary>
+    /// <summary>The <see cref="CommandTimes.Total"/> in microseconds.</summary>
     Slow,
 
     /// <summary>The bytes of the request.</summary>

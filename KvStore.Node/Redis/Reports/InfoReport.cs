@@ -48,6 +48,12 @@ internal sealed class InfoReport(
         AppendSection("Latencystats", GetLatencyStatsSection, isDefault: false);
         AppendSection("Cluster", server => [$"cluster_enabled:{(server.Shards is null ? 0 : 1)}"]);
         AppendSection("Keyspace", _ => GetKeyspaceSection(txn));
+        if (requested.Contains("keysizes"))
+        {
+            // It reads all keys, and monitoring tools send INFO ALL every few seconds.
+            AppendSection("Keysizes", _ => KeySizesSection.GetLines(txn));
+        }
+
         return text.ToString();
 
         void AppendSection(string name, Func<RedisServer, IEnumerable<string>> getLines, bool isDefault = true)

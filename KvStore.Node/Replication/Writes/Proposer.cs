@@ -158,9 +158,10 @@ internal sealed class Proposer(
             batchBytes += Propose(command, startedAt);
             now = clock.Elapsed;
             turns.Charge(command, now - startedAt);
-            if (runsHere && command.IsExecuted)
+            command.ProposedAt = now;
+            if (runsHere)
             {
-                command.RunTime = now - startedAt;
+                command.AddRunTime(now - startedAt);
             }
         }
 

@@ -77,6 +77,7 @@ public sealed class OpenApiTests(TestCluster cluster, OpenApiTests.Fixture fixtu
                 "/admin/backup",
                 "/admin/cut/{seconds}",
                 "/admin/data",
+                "/admin/data/sizes",
                 "/admin/data/value", // GET
                 "/admin/data/value", // POST
                 "/admin/handover",
@@ -94,6 +95,7 @@ public sealed class OpenApiTests(TestCluster cluster, OpenApiTests.Fixture fixtu
                 "/admin/replication/{follower}/resume",
                 "/admin/scrub", // GET
                 "/admin/scrub", // POST
+                "/admin/slowlog",
                 "/admin/snapshot",
                 "/admin/waiting-to-stop", // DELETE
                 "/admin/waiting-to-stop", // POST

@@ -20,6 +20,24 @@ public sealed record KeyPage(IReadOnlyList<long> KeyCounts, IReadOnlyList<KeyLis
 /// <param name="Etag">The value for <see cref="DataEdit.IfMatch"/>.</param>
 public sealed record KeyListing(byte[] KeyBase64, string Type, long Size, long? TtlMs, long Version, string Etag);
 
+/// <summary>The response to <c>GET /admin/data/sizes</c>: a summary of the next keys of a database.</summary>
+/// <param name="Types">The totals of those keys.</param>
+/// <param name="Largest">The largest of them, largest first.</param>
+/// <param name="NextBase64">The <c>start_base64</c> of the next page; null on the last.</param>
+public sealed record SizePage(IReadOnlyList<TypeTotal> Types, IReadOnlyList<SizedKey> Largest, byte[]? NextBase64)
+{
+    /// <summary>The highest <c>limit</c> on <see cref="Largest"/>.</summary>
+    public const int MaxLargest = 1_000;
+}
+
+/// <summary>The number and the size of keys that have one of the <see cref="KeyTypes"/>.</summary>
+public sealed record TypeTotal(string Type, long Keys, long SizeBytes);
+
+/// <summary>A key with its size.</summary>
+/// <param name="Length">The bytes of a string, or the number of elements of a collection.</param>
+/// <param name="SizeBytes">What it counts toward a database's limit.</param>
+public sealed record SizedKey(byte[] KeyBase64, string Type, long Length, long SizeBytes);
+
 /// <summary>The response to <c>GET /admin/data/value</c>: a page of one value, from one node's own state.</summary>
 /// <param name="Key">Null if the key does not exist.</param>
 /// <param name="Elements">The elements. A page of a string is one element.</param>

@@ -27,6 +27,12 @@ public sealed partial class CollectionMetadata
     /// <summary>Reads <see cref="ElementBytes"/> from encoded metadata without allocating.</summary>
     internal static long ReadElementBytes(ReadOnlySpan<byte> encoded) => ReadNumber(encoded, ElementBytesFieldNumber);
 
+    /// <summary>Reads <see cref="Count"/> from encoded metadata without allocating.</summary>
+    internal static long ReadCount(ReadOnlySpan<byte> encoded) => ReadNumber(encoded, CountFieldNumber);
+
+    /// <summary>Reads <see cref="StringBytes"/> from encoded metadata without allocating.</summary>
+    internal static long ReadStringBytes(ReadOnlySpan<byte> encoded) => ReadNumber(encoded, StringBytesFieldNumber);
+
     /// <summary>Adjusts <see cref="ElementBytes"/>, unless the collection has yet to be measured.</summary>
     /// <param name="count">The number of elements that are added; negative if they are removed.</param>
     /// <param name="bytes">The change in the total length of the elements.</param>

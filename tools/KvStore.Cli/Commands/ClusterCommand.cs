@@ -103,6 +103,33 @@ internal abstract class ClusterCommand : LeafCommand
             .ToList();
     }
 
+    /// <summary>Polls each shard or, if there are none, the cluster, whose name is then null.</summary>
+    protected async Task<List<(string? Shard, ClusterStatus Status)>> PollShardsAsync(
+        ClusterClient client, CancellationToken cancellationToken)
+    {
+        var own = await client.GetStatusAsync(cancellationToken);
+        var node = own.Nodes.Concat(own.NonMembers).First(node => node.Status is not null);
+        if (await FindShardsAsync(client, node, cancellationToken) is not { } shards)
+        {
+            return [(null, own)];
+        }
+
+        List<(string?, ClusterStatus)> statuses = [];
+        foreach (var (name, shard) in shards)
+        {
+            try
+            {
+                statuses.Add((name, shard == client ? own : await shard.GetStatusAsync(cancellationToken)));
+            }
+            catch (NodeException e)
+            {
+                Context.WriteWarnings($"{name} is left out. {e.Message}");
+            }
+        }
+
+        return statuses;
+    }
+
     /// <summary>Returns the primary endpoint of each shard that belongs to the cluster, by its name.</summary>
     /// <exception cref="CliException">The cluster has no shards, or the node asked is not one of its own.</exception>
     protected async Task<Dictionary<string, Uri>> FindPrimariesAsync(

@@ -14,6 +14,13 @@ internal static class NumberOption
         "a whole number from 1",
         text => ValueParser.ParseInteger(text) is > 0 and var number ? number : null);
 
+    public static Option<int?> CreateCount(string name, string description, int max) => ValueOption.Create(
+        name,
+        description,
+        "number",
+        $"a number from 1 to {max}",
+        text => ValueParser.ParseInteger(text) is >= 1 and var number && number <= max ? (int?)number : null);
+
     public static Option<int?> CreateDatabase(string name, string description, params string[] aliases)
     {
         const int Max = DatabaseCatalog.DatabaseCount - 1;

@@ -9,8 +9,6 @@ internal sealed class ClockHand(int ns)
     // If fewer keys than this fraction have a TTL, the hand of a volatile policy finds them in the expiry index.
     private const int MinVolatileDivisor = 8;
 
-    private const int LookupBatchKeys = 128; // It bounds the values that are in memory at once.
-
     // Under volatile-ttl, how often the hand looks again at the start of the index if it has had to move on.
     private const int TtlWindowsPerRestart = 64;
 
@@ -46,7 +44,7 @@ internal sealed class ClockHand(int ns)
             _nextKey = pinned.ReadKeyHeaders(range, maxKeys, maxBytes, headers, unread);
         }
 
-        LookUp(txn.Source, unread, headers);
+        KeyHeader.LookUp(txn.Source, unread, headers);
         headers.RemoveAll(header => txn.Catalog.IsForeignStored(header.Key));
         if (policy.IsVolatile)
         {
@@ -60,23 +58,6 @@ internal sealed class ClockHand(int ns)
         }
 
         return headers;
-    }
-
-    private static void LookUp(KeySource source, List<ReadOnlyMemory<byte>> keys, List<KeyHeader> headers)
-    {
-        var rows = new Dictionary<ReadOnlyMemory<byte>, ReadResult>(KeyComparer.Instance);
-        for (var first = 0; first < keys.Count; first += LookupBatchKeys)
-        {
-            rows.Clear();
-            source.ReadMany(keys.GetRange(first, Math.Min(LookupBatchKeys, keys.Count - first)), maxCached: 0, rows);
-            foreach (var (key, row) in rows)
-            {
-                if (row.Value is { } value)
-                {
-                    headers.Add(KeyHeader.Of(new StateRow(key, row.Position.Index, value, row.ExpiresAtMs, row.Type)));
-                }
-            }
-        }
     }
 
     private void ReadExpiryIndex(Transaction txn, int maxKeys, long maxBytes, List<ReadOnlyMemory<byte>> keys)

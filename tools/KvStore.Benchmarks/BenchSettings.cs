@@ -19,6 +19,9 @@ internal sealed record BenchSettings : IToolSettings
 
     public bool Workloads { get; init; }
 
+    /// <summary>Whether the workloads are those of <see cref="CommandCatalog"/>.</summary>
+    public bool Commands { get; init; }
+
     public bool Reads { get; init; }
 
     public bool CatchUp { get; init; }
@@ -74,7 +77,8 @@ internal sealed record BenchSettings : IToolSettings
     {
         get => _keys ?? (LargeData ? 6_000_000
             : Move || SlowDisk ? 2_000_000
-            : NewMember || Distance ? 1_000_000 : Workloads || Eviction || Background ? 200_000 : 10_000);
+            : NewMember || Distance || Commands ? 1_000_000
+            : Workloads || Eviction || Background ? 200_000 : 10_000);
         init => _keys = value;
     }
 
@@ -115,6 +119,12 @@ internal sealed record BenchSettings : IToolSettings
             "--workloads",
             "Measure the commands of typical applications, alongside Redis, Valkey and Garnet.",
             (settings, value) => settings with { Workloads = value })
+        .Add<bool>(
+            "--commands",
+            "Like --workloads, but measure each family of commands on a small and a large input, through both "
+            + "endpoints and on the leader's port. --rows names families, and --keys is the large size. Default: "
+            + "1000000.",
+            (settings, value) => settings with { Commands = value, Workloads = value, Direct = value })
         .Add<bool>(
             "--reads",
             "Measure reads instead of writes.",
@@ -263,8 +273,9 @@ internal sealed record BenchSettings : IToolSettings
             (settings, value) => settings with { Output = value });
 
     /// <summary>Returns the workloads from which <c>--rows</c> selects.</summary>
-    public List<Workload> GetWorkloads() =>
-        [.. WorkloadCatalog.Create(Keys, ValueBytes), .. NodeModules is null ? [] : WorkloadCatalog.JobQueues];
+    public List<Workload> GetWorkloads() => Commands
+        ? CommandCatalog.Create(Keys)
+        : [.. WorkloadCatalog.Create(Keys, ValueBytes), .. NodeModules is null ? [] : WorkloadCatalog.JobQueues];
 
     /// <summary>Returns the data sets from which <c>--rows</c> selects.</summary>
     public List<LargeDataSet> GetDataSets() => LargeDataSet.CreateAll(Keys, ValueBytes);
@@ -435,7 +446,7 @@ internal sealed record BenchSettings : IToolSettings
             "--workloads cannot be combined with --reads, --catch-up, --plot or a repeated --connections.",
         { NodeModules: null } when Rows?.Contains("bullmq", StringComparison.Ordinal) == true =>
             "The BullMQ workloads need --node-modules.",
-        _ => FindUnknownName("--rows", Rows, GetWorkloads().ConvertAll(row => row.Id))
+        _ => FindUnknownName("--rows", Rows, [.. GetWorkloads().Select(row => row.Id).Distinct()])
             ?? FindUnknownName("--systems", Systems, WorkloadBenchmark.ComparisonStores),
     };
 }

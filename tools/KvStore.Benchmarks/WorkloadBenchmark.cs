@@ -21,14 +21,16 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
         var results = await MeasureAsync(systems, cancellationToken);
         var title = $"Median commands per second; connections: {settings.Connections[0]}; "
             + $"rounds: {settings.Rounds} of {settings.Seconds} s";
-        var report = new WorkloadReport(title, systems, results);
+        var report = new WorkloadReport(title, systems, results) { ComparesSizes = settings.Commands };
         report.Print(console);
         await File.WriteAllTextAsync($"{basePath}.md", report.FormatMarkdown(), cancellationToken);
         await File.WriteAllTextAsync($"{basePath}.csv", report.FormatCsv(), cancellationToken);
         console.WriteLine($"Saved {basePath}.md and {basePath}.csv");
         if (results.Exists(result => result.GetThroughput(SystemRole.Redis) is not null))
         {
-            WorkloadPlot.Save(title, systems, results, $"{basePath}.png");
+            var worstFirst = results.OrderBy(result =>
+                result.GetThroughput(SystemRole.KvStore) / result.GetThroughput(SystemRole.Redis));
+            WorkloadPlot.Save(title, systems, [.. worstFirst], $"{basePath}.png");
             console.WriteLine($"Saved {basePath}.png");
         }
 
@@ -76,7 +78,13 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
     private IEnumerable<WorkloadSystem> CreateSystems()
     {
         var kvStore = new KvStoreCluster(maxDelayMs: 0, settings.Followers) { CacheSizeMb = settings.CacheSizeMb };
-        yield return new(SystemRole.KvStore, new KvStoreProxy(kvStore));
+        var proxy = new KvStoreProxy(kvStore);
+        yield return new(SystemRole.KvStore, proxy);
+        if (settings.Commands)
+        {
+            yield return new(SystemRole.Reader, proxy);
+        }
+
         if (settings.Direct)
         {
             yield return new(SystemRole.Direct, kvStore);
@@ -110,11 +118,16 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
                 var group = new RedisReplicationGroup(program, name, settings.Followers);
                 var isRedis = name.StartsWith("Redis", StringComparison.Ordinal);
                 yield return new(isRedis ? SystemRole.Redis : SystemRole.Other, group);
-                var wait = new ReplicaWait(group.WriteQuorum, settings.WaitAof, IsPipelined: !settings.WaitAof);
-                yield return new(isRedis ? SystemRole.RedisWithWait : SystemRole.Other, group, wait);
+                var waiting = isRedis ? SystemRole.RedisWithWait : SystemRole.Other;
+                var wait = new ReplicaWait(group.WriteQuorum, settings.WaitAof, IsPipelined: true);
                 if (settings.WaitAof)
                 {
-                    yield return new(SystemRole.Other, group, wait with { IsPipelined = true });
+                    yield return new(waiting, group, wait with { IsPipelined = false });
+                }
+
+                if (settings.WaitAof || !settings.Commands)
+                {
+                    yield return new(waiting, group, wait);
                 }
             }
         }

@@ -7,7 +7,7 @@ namespace KvStore.Benchmarks;
 internal static class WorkloadPlot
 {
     private const int WidthPx = 1400;
-    private const int RowHeightPx = 34;
+    private const int RowHeightPx = 24;
     private const int MarginsPx = 220;
     private const int LabelFontSize = 17;
 
@@ -32,6 +32,7 @@ internal static class WorkloadPlot
             points.MarkerShape = system switch
             {
                 { Role: SystemRole.KvStore } => MarkerShape.FilledCircle,
+                { Role: SystemRole.Reader } => MarkerShape.OpenCircle,
                 { Wait.IsPipelined: false } => MarkerShape.OpenSquare,
                 { Wait: not null } => MarkerShape.OpenDiamond,
                 _ => MarkerShape.FilledDiamond,

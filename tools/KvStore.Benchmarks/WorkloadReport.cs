@@ -8,6 +8,8 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
 {
     private const string MemoryTitle = "Peak resident memory of each process, in MiB";
     private const string UsageTitle = "Median latency and CPU time in µs, and bytes allocated, for each request";
+    private const string GrowthTitle = "The leader's CPU time on the large input, as a multiple of that on the small";
+    private const double MaxGrowthOverRedis = 3;
     private const int MaxErrorLength = 160;
     private const double EndpointTarget = 0.7;
     private const int MinConsoleWidth = 200;
@@ -19,6 +21,9 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
         (SystemRole.Direct, "vs. direct (target)", _ => EndpointTarget),
         (SystemRole.Baseline, "vs. baseline", _ => null),
     ];
+
+    /// <summary>Whether the results are pairs of a small and a large input.</summary>
+    public bool ComparesSizes { get; init; }
 
     /// <summary>Prints one workload's throughput and CPU time on each system, and its errors.</summary>
     public static void PrintProgress(IAnsiConsole console, WorkloadResult result)
@@ -40,17 +45,15 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
     public void Print(IAnsiConsole console)
     {
         console.Profile.Width = Math.Max(console.Profile.Width, MinConsoleWidth);
-        PrintTable(console, title, GetThroughputRows());
-        PrintTable(console, UsageTitle, GetUsageRows());
-        PrintTable(console, MemoryTitle, GetMemoryRows());
+        foreach (var (tableTitle, rows) in GetTables())
+        {
+            PrintTable(console, tableTitle, rows);
+        }
     }
 
     /// <summary>Returns the same tables as Markdown.</summary>
-    public string FormatMarkdown() => string.Join(
-        '\n',
-        FormatMarkdownTable(title, GetThroughputRows()),
-        FormatMarkdownTable(UsageTitle, GetUsageRows()),
-        FormatMarkdownTable(MemoryTitle, GetMemoryRows()));
+    public string FormatMarkdown() =>
+        string.Join('\n', GetTables().Select(table => FormatMarkdownTable(table.Title, table.Rows)));
 
     /// <summary>Returns one line of CSV for each valid round. Latency and usage are per request.</summary>
     public string FormatCsv()
@@ -63,11 +66,13 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
             where cell.Error is null
             from item in cell.Rounds.Index()
             let round = item.Item
-            select $"{result.Workload.Id},\"{cell.System.Name}\",{item.Index + 1},"
+            select $"{GetCsvName(result.Workload)},\"{cell.System.Name}\",{item.Index + 1},"
                 + $"{round.Throughput * result.Workload.PipelineDepth:0.0},{round.MedianMs:0.000},{round.P99Ms:0.000},"
                 + $"{round.Usage.LeaderCpuUs:0.0},{round.Usage.FollowersCpuUs:0.0},{round.ClientCpuUs:0.0},"
                 + $"{round.Usage.LeaderBytes:0},{round.Usage.FollowerBytes:0},{round.Usage.ProxyCpuUs:0.0}\n";
         return Header + string.Concat(lines);
+
+        string GetCsvName(Workload workload) => ComparesSizes ? $"\"{workload.Title}\"" : workload.Id;
     }
 
     private static double? GetRatio(WorkloadResult result, SystemRole role) =>
@@ -104,6 +109,29 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
         string[][] lines = [rows[0], alignments, .. rows.Skip(1)];
         return $"{title}:\n\n" + string.Concat(lines.Select(cells => $"| {string.Join(" | ", cells)} |\n"));
     }
+
+    private IEnumerable<(string Title, List<string[]> Rows)> GetTables()
+    {
+        yield return (title, GetThroughputRows());
+        yield return (UsageTitle, GetUsageRows());
+        if (ComparesSizes)
+        {
+            yield return (GrowthTitle, GetGrowthRows());
+        }
+
+        yield return (MemoryTitle, GetMemoryRows());
+    }
+
+    // Redis's own growth stands for the complexity that it documents.
+    private List<string[]> GetGrowthRows() =>
+    [
+        ["Workload", "KvStore", "Redis", "Grows faster"],
+        .. from pair in results.Chunk(2)
+           let own = pair[1].GetLeaderCpuUs(SystemRole.KvStore) / pair[0].GetLeaderCpuUs(SystemRole.KvStore)
+           let redis = pair[1].GetLeaderCpuUs(SystemRole.Redis) / pair[0].GetLeaderCpuUs(SystemRole.Redis)
+           let flag = own > MaxGrowthOverRedis * Math.Max(redis ?? double.NaN, 1) ? "✗" : ""
+           select (string[])[pair[1].Workload.Title, $"{own:0.0}", $"{redis:0.0}", flag],
+    ];
 
     private List<string[]> GetThroughputRows()
     {

@@ -6,8 +6,13 @@ namespace KvStore.Benchmarks;
 /// <param name="Cells">One item for each system that ran the workload.</param>
 internal sealed record WorkloadResult(Workload Workload, List<WorkloadCell> Cells)
 {
-    /// <summary>Returns the median commands per second of the system with a role, or null if it has none.</summary>
-    public double? GetThroughput(SystemRole role) => Cells.Find(cell => cell.System.Role == role)?.Throughput;
+    /// <summary>Returns the median commands per second of the fastest system with a role, or null.</summary>
+    public double? GetThroughput(SystemRole role) =>
+        Cells.Where(cell => cell.System.Role == role).Max(cell => cell.Throughput);
+
+    /// <summary>Returns the median CPU time of the leader of the system with a role, in µs, or null.</summary>
+    public double? GetLeaderCpuUs(SystemRole role) =>
+        Cells.Find(cell => cell.System.Role == role)?.Median(round => round.Usage.LeaderCpuUs);
 }
 
 /// <summary>The measurements of one workload on one system.</summary>

@@ -17,7 +17,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
     private const double FirstJitWarmUpRounds = 30; // The first read and the first write compile what all others share.
 
     private readonly HashSet<(LocalCluster Cluster, DataSet Data)> _loaded = [];
-    private readonly HashSet<(LocalCluster Cluster, bool HasWrites)> _compiled = [];
+    private readonly HashSet<(WorkloadSystem System, bool HasWrites)> _compiled = [];
 
     /// <summary>
     /// Measures a workload in interleaved rounds, so that drift in the machine's speed affects all systems equally.
@@ -26,7 +26,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
     public async Task<WorkloadResult> RunAsync(Workload workload, CancellationToken cancellationToken)
     {
         var cells = systems
-            .Where(system => workload.HasWrites || system.Wait is null)
+            .Where(system => system.Runs(workload))
             .Select(system => new WorkloadCell(workload, system))
             .ToList();
 
@@ -59,7 +59,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
         TimeSpan duration,
         CancellationToken cancellationToken)
     {
-        var target = new BenchTarget(system.Name, system.Cluster, createProtocol);
+        var target = new BenchTarget(system.Name, system.Cluster, system.EndPoint, createProtocol);
         var requests = Enumerable.Range(0, maxRequests);
         var measurement = Measurement.Run(target, connections, requests, duration, cancellationToken);
         await system.Cluster.Store.WaitForFollowersAsync(cancellationToken);
@@ -96,7 +96,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
     {
         var system = cell.System;
         var warmUpRounds = system.Cluster is RedisReplicationGroup ? NativeWarmUpRounds
-            : _compiled.Add((system.Cluster, workload.HasWrites)) ? FirstJitWarmUpRounds
+            : _compiled.Add((system, workload.HasWrites)) ? FirstJitWarmUpRounds
             : JitWarmUpRounds;
 
         // All stores receive the same requests, but no store receives a sequence twice: repeated keys would be in
@@ -115,7 +115,9 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
                 maxRequests: int.MaxValue,
                 TimeSpan.FromSeconds(settings.Seconds * (round == 0 ? warmUpRounds : 1)),
                 cancellationToken);
-        var after = workload.HasWrites || workload.BullMqMode is not null
+
+        // To wait for the compactions after each round of each command would take hours.
+        var after = (workload.HasWrites && !settings.Commands) || workload.BullMqMode is not null
             ? await ResourceUsage.ReadWhenIdleAsync(cluster, cancellationToken)
             : await ResourceUsage.Read(cluster).WithAllocationsAsync(cluster, cancellationToken);
         if (round > 0 || IsTooSlowToRepeat(measurement))

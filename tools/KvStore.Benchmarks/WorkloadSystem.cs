@@ -1,4 +1,6 @@
+using System.Net;
 using KvStore.Analysis.Common;
+using KvStore.Benchmarks.Stores;
 
 namespace KvStore.Benchmarks;
 
@@ -7,7 +9,19 @@ internal sealed record WorkloadSystem(SystemRole Role, LocalCluster Cluster, Rep
 {
     /// <summary>The system's name in the results.</summary>
     public string Name =>
-        Cluster.Store.Name + (Role == SystemRole.Direct ? ", direct" : Wait is null ? "" : $", {Wait}");
+        Cluster.Store.Name + Role switch
+        {
+            SystemRole.Direct => ", direct",
+            SystemRole.Reader => ", reader",
+            _ => Wait is null ? "" : $", {Wait}",
+        };
+
+    /// <summary>Where the clients connect.</summary>
+    public IPEndPoint EndPoint =>
+        Role == SystemRole.Reader ? ((KvStoreProxy)Cluster).ReaderEndPoint : Cluster.RedisEndPoint;
+
+    /// <summary>Returns whether the system has a result of its own for a workload.</summary>
+    public bool Runs(Workload workload) => workload.HasWrites ? Role != SystemRole.Reader : Wait is null;
 }
 
 /// <summary>The part that a system plays in the ratios.</summary>
@@ -18,6 +32,9 @@ internal enum SystemRole
 
     /// <summary>The measured build, on its leader's port.</summary>
     Direct,
+
+    /// <summary>The measured build, through its reader endpoint.</summary>
+    Reader,
 
     /// <summary>Another build of KvStore.</summary>
     Baseline,

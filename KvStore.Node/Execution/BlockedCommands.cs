@@ -159,7 +159,7 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
             return null;
         }
 
-        DataType? type = read(key) is { Value: not null } current ? current.Type : null;
+        var type = read(key) is { Value: not null } current ? current.Kind : null;
         foreach (var command in blocked.Values)
         {
             if (!command.IsBlockingCanceled && (command.BlockingType is null || command.BlockingType == type))

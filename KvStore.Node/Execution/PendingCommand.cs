@@ -73,7 +73,7 @@ internal class PendingCommand(ReadOnlyMemory<byte> key, long arrivedAt) : IComma
     public IReadOnlyList<DatabaseKey>? BlockingKeys { get; init; }
 
     /// <summary>The data type that unblocks the command; null if any change does, including a deletion.</summary>
-    public DataType? BlockingType { get; init; }
+    public ValueKind? BlockingType { get; init; }
 
     public ReadOnlyMemory<byte> Key => key;
 

@@ -104,7 +104,7 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime
         var target = new ClusterTarget(new ClusterClient(nodes, [cluster.Leader.Address]), context, default);
         using var connection = new TargetConnection(target, default);
         await Task.Run(() => connection.Send(RespClient.Command("MSET small new large new")));
-        var old = new RdbValue(DataType.List, [new RdbElement("old"u8.ToArray())]);
+        var old = new RdbValue(ValueKind.List, [new RdbElement("old"u8.ToArray())]);
         List<RdbKey> keys = [RdbKey.FromValue("small"u8.ToArray(), old, 0), new("large"u8.ToArray(), null, old, 0)];
         await cluster.StopNodeAsync("leader");
 
@@ -165,7 +165,7 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime
     [Fact]
     public async Task A_key_that_has_expired_is_not_mistaken_for_that_of_another_client()
     {
-        var value = new RdbValue(DataType.List, [new RdbElement("old"u8.ToArray())]);
+        var value = new RdbValue(ValueKind.List, [new RdbElement("old"u8.ToArray())]);
         var restorer = new KeyRestorer(replaces: false, isDryRun: false);
 
         await RestoreAsync(
@@ -418,8 +418,8 @@ public sealed class RestoreKeysCommandTests : IAsyncLifetime
         CancellationToken? interrupt = null)
     {
         var elements = Enumerable.Range(0, 2_500).Select(number => new RdbElement(Encoding.UTF8.GetBytes($"{number}")));
-        var large = new RdbValue(DataType.List, [.. elements]);
-        var small = new RdbValue(DataType.List, [new RdbElement("old"u8.ToArray())]);
+        var large = new RdbValue(ValueKind.List, [.. elements]);
+        var small = new RdbValue(ValueKind.List, [new RdbElement("old"u8.ToArray())]);
         List<RdbKey> keys = [RdbKey.FromValue("small"u8.ToArray(), small, 0), new("large"u8.ToArray(), null, large, 0)];
         await RestoreAsync(restorer, keys, beforeCommand, losesReply, interrupt);
     }

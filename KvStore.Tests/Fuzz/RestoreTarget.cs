@@ -23,14 +23,14 @@ internal sealed class RestoreTarget : FuzzTarget
     ];
 
     // The keys that the requests use for each type, and the command that counts a value's elements.
-    private static readonly Dictionary<DataType, (string Key, string Count)> Types = new()
+    private static readonly Dictionary<ValueKind, (string Key, string Count)> Types = new()
     {
-        [DataType.String] = ("@name", "EXISTS"),
-        [DataType.List] = ("list", "LLEN"),
-        [DataType.Set] = ("set", "SCARD"),
-        [DataType.Hash] = ("hash", "HLEN"),
-        [DataType.SortedSet] = ("zset", "ZCARD"),
-        [DataType.Stream] = ("stream", "XLEN"),
+        [ValueKind.String] = ("@name", "EXISTS"),
+        [ValueKind.List] = ("list", "LLEN"),
+        [ValueKind.Set] = ("set", "SCARD"),
+        [ValueKind.Hash] = ("hash", "HLEN"),
+        [ValueKind.SortedSet] = ("zset", "ZCARD"),
+        [ValueKind.Stream] = ("stream", "XLEN"),
     };
 
     protected override Task<bool> RunAsync(Random random)
@@ -56,8 +56,8 @@ internal sealed class RestoreTarget : FuzzTarget
 
     private static void RunCommands(CommandHarness store, byte[] payload, RdbValue value, Random random)
     {
-        var (key, count) = Types[value.Type];
-        var requests = Requests.Where(request => request.Contains("@key") || HasKey(request, value.Type)).ToArray();
+        var (key, count) = Types[value.Kind];
+        var requests = Requests.Where(request => request.Contains("@key") || HasKey(request, value.Kind)).ToArray();
         random.Shuffle(requests);
         var mustRestore = true;
         foreach (var request in requests)
@@ -88,9 +88,9 @@ internal sealed class RestoreTarget : FuzzTarget
     }
 
     // In a request for a collection, @name is an element.
-    private static bool HasKey(string[] request, DataType type) =>
+    private static bool HasKey(string[] request, ValueKind type) =>
         request.Skip(1).Contains(Types[type].Key)
-        && (type != DataType.String || Types.Values.Count(other => request.Skip(1).Contains(other.Key)) == 1);
+        && (type != ValueKind.String || Types.Values.Count(other => request.Skip(1).Contains(other.Key)) == 1);
 
     // Replaces a placeholder of ComplexityTests, or the name of a group or a consumer, with one that the value has.
     private static byte[] Fill(string argument, string key, RdbValue value, Random random)
@@ -101,7 +101,7 @@ internal sealed class RestoreTarget : FuzzTarget
         IEnumerable<ReadOnlyMemory<byte>> choices = argument switch
         {
             "@key" => [Encoding.UTF8.GetBytes(key)],
-            "@name" when value.Type != DataType.String => value.Elements.Select(element => element.Name),
+            "@name" when value.Kind != ValueKind.String => value.Elements.Select(element => element.Name),
             "@mid" when ids is not null => ids.Select(id => (ReadOnlyMemory<byte>)Encoding.UTF8.GetBytes($"{id}")),
             "group" or "unread" => groups.Select(group => group.Name),
             "busy" or "idle" => groups.SelectMany(group => group.Consumers, (_, consumer) => consumer.Name),
@@ -128,7 +128,7 @@ internal sealed class RestoreTarget : FuzzTarget
 
     // As in Redis, a set that has only integers left is sorted once it is restored, so its order does not count.
     private static string Describe(ReadOnlyMemory<byte> dump) =>
-        RdbPayload.Read(dump, long.MaxValue) is { Type: DataType.Set } set
+        RdbPayload.Read(dump, long.MaxValue) is { Kind: SetKind } set
             ? string.Join(' ', set.Elements.Select(member => Convert.ToHexString(member.Name.Span)).Order())
             : Convert.ToHexString(dump.Span);
 }

@@ -21,11 +21,11 @@ public sealed class BlockedCommandsTests
     [Fact]
     public void A_write_retries_each_command_blocked_on_its_type_once_in_order()
     {
-        var first = Block(DataType.Stream);
-        Block(DataType.List);
-        var second = Block(DataType.Stream);
+        var first = Block(ValueKind.Stream);
+        Block(ValueKind.List);
+        var second = Block(ValueKind.Stream);
 
-        Write(DataType.Stream);
+        Write(ValueKind.Stream);
 
         PendingCommand[] expectedOrder = [first, second];
         foreach (var command in expectedOrder)
@@ -42,15 +42,15 @@ public sealed class BlockedCommandsTests
     [Fact]
     public void A_command_is_not_retried_once_it_is_removed_or_the_value_is_deleted_again()
     {
-        var first = Block(DataType.List);
-        var second = Block(DataType.List);
-        Write(DataType.List);
+        var first = Block(ValueKind.List);
+        var second = Block(ValueKind.List);
+        Write(ValueKind.List);
         Assert.True(_blocked.Remove(first));
         Assert.False(_blocked.Remove(first));
 
         Assert.Same(second, _blocked.DequeueReady());
         _blocked.Add(second);
-        Write(DataType.List);
+        Write(ValueKind.List);
         _logTail.Clear();
 
         Assert.Null(_blocked.DequeueReady());
@@ -61,11 +61,11 @@ public sealed class BlockedCommandsTests
     [Fact]
     public void A_write_passes_over_a_canceled_command_that_is_not_removed_yet()
     {
-        var canceled = Block(DataType.List);
-        var next = Block(DataType.List);
+        var canceled = Block(ValueKind.List);
+        var next = Block(ValueKind.List);
 
         canceled.CancelBlocking();
-        Write(DataType.List);
+        Write(ValueKind.List);
 
         Assert.Same(next, _blocked.DequeueReady());
         Assert.Null(_blocked.DequeueReady());
@@ -76,7 +76,7 @@ public sealed class BlockedCommandsTests
     public void A_deletion_retries_only_commands_blocked_on_any_change()
     {
         var anyChange = Block(type: null);
-        Block(DataType.Stream);
+        Block(ValueKind.Stream);
 
         _blocked.SignalKeys(new Entry { Key = Name, IsDelete = true }, DatabaseCatalog.Initial);
 
@@ -84,7 +84,7 @@ public sealed class BlockedCommandsTests
         Assert.Null(_blocked.DequeueReady());
     }
 
-    private PendingCommand Block(DataType? type)
+    private PendingCommand Block(ValueKind? type)
     {
         var command = new PendingCommand(key: default, arrivedAt: 1)
         {
@@ -96,9 +96,9 @@ public sealed class BlockedCommandsTests
         return command;
     }
 
-    private void Write(DataType type)
+    private void Write(ValueKind type)
     {
-        _logTail[Key] = new Entry { Key = Name, Type = type, Value = Name };
+        _logTail[Key] = new Entry { Key = Name, Type = type.Code, Value = Name };
         _blocked.SignalKeys(_logTail[Key], DatabaseCatalog.Initial);
     }
 }

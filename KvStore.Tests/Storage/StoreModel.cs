@@ -208,8 +208,8 @@ internal sealed record StoreModel(
         var current = Find(key, txn.NowMs) is { Elements: not null } found ? found : null;
         var elements = current?.Elements ?? ImmutableSortedDictionary.Create<string, string>(StringComparer.Ordinal);
         var collection = current is null
-            ? StoredCollection.Create(txn, KeyName.Select(txn, key), DataType.Set)
-            : StoredCollection.Find(txn, KeyName.Select(txn, key), DataType.Set)!;
+            ? StoredCollection.Create(txn, KeyName.Select(txn, key), ValueKind.Set)
+            : StoredCollection.Find(txn, KeyName.Select(txn, key), ValueKind.Set)!;
         for (var i = random.Next(random.Next(4) == 0 ? 150 : 3); i >= 0; i--)
         {
             var name = PickElement(random);

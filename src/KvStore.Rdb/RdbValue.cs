@@ -5,7 +5,7 @@ namespace KvStore.Rdb;
 /// <summary>A whole value in memory, independent of the RDB encoding that it is read from or written to.</summary>
 /// <param name="Elements">The elements. A string has exactly one, and a stream has none.</param>
 /// <param name="Stream">The content of a stream, or null for other types.</param>
-public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStream? Stream = null)
+public sealed record RdbValue(ValueKind Kind, List<RdbElement> Elements, RdbStream? Stream = null)
 {
     /// <summary>Replaces the length byte of a text-encoded score to denote positive infinity.</summary>
     internal const byte PositiveInfinityScore = 254;
@@ -15,6 +15,9 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
 
     private const byte NaNScore = 253;
     private const int PlainQuickListNode = 1;
+
+    /// <summary>How the value is restored and written.</summary>
+    public RdbForm Form => RdbForm.Of(Kind);
 
     /// <summary>Returns the value without a stream's state of <c>XADD IDMP</c>.</summary>
     public RdbValue WithoutIdempotency() =>
@@ -32,7 +35,7 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
     /// <exception cref="RdbException">The value is malformed, too large, or in an unknown encoding.</exception>
     internal static RdbValue Read(byte type, RdbReader input, HashTemplates? templates = null) => type switch
     {
-        RdbType.String => new(DataType.String, [new(input.ReadString())]),
+        RdbType.String => new(ValueKind.String, [new(input.ReadString())]),
 
         RdbType.List => CreateList(input.ReadStrings()),
         RdbType.ListZipList => CreateList(CompactEncodings.ReadZipList(input)),
@@ -47,16 +50,17 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
         RdbType.HashZipMap => CreateHash(CompactEncodings.ReadZipMap(input)),
         RdbType.HashZipList => CreateHash(CompactEncodings.ReadZipList(input)),
         RdbType.HashListPack => CreateHash(CompactEncodings.ReadListPack(input)),
-        RdbType.ValkeyHashWithExpiry => Create(DataType.Hash, input.ReadElements(ReadValkeyField)),
-        RdbType.HashWithExpiry => Create(DataType.Hash, ReadFieldsWithExpiry(input)),
-        RdbType.HashListPackWithExpiry => Create(DataType.Hash, ReadListPackFieldsWithExpiry(input)),
+        RdbType.ValkeyHashWithExpiry => Create(ValueKind.Hash, input.ReadElements(ReadValkeyField)),
+        RdbType.HashWithExpiry => Create(ValueKind.Hash, ReadFieldsWithExpiry(input)),
+        RdbType.HashListPackWithExpiry => Create(ValueKind.Hash, ReadListPackFieldsWithExpiry(input)),
         RdbType.TemplateHash or RdbType.TemplateHashListPack =>
-            Create(DataType.Hash, HashTemplates.ReadHash(input, type == RdbType.TemplateHashListPack)),
+            Create(ValueKind.Hash, HashTemplates.ReadHash(input, type == RdbType.TemplateHashListPack)),
         RdbType.TemplateHashById or RdbType.TemplateHashListPackById when templates is not null =>
-            Create(DataType.Hash, templates.ReadHashById(input, type == RdbType.TemplateHashListPackById)),
+            Create(ValueKind.Hash, templates.ReadHashById(input, type == RdbType.TemplateHashListPackById)),
 
-        RdbType.SortedSet => Create(DataType.SortedSet, input.ReadElements(ReadMemberWithTextScore)),
-        RdbType.SortedSetWithBinaryScores => Create(DataType.SortedSet, input.ReadElements(ReadMemberWithBinaryScore)),
+        RdbType.SortedSet => Create(ValueKind.SortedSet, input.ReadElements(ReadMemberWithTextScore)),
+        RdbType.SortedSetWithBinaryScores =>
+            Create(ValueKind.SortedSet, input.ReadElements(ReadMemberWithBinaryScore)),
         RdbType.SortedSetZipList => CreateSortedSet(CompactEncodings.ReadZipList(input)),
         RdbType.SortedSetListPack => CreateSortedSet(CompactEncodings.ReadListPack(input)),
 
@@ -73,36 +77,36 @@ public sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStrea
         !names.All(new HashSet<ReadOnlyMemory<byte>>(KeyComparer.Instance).Add);
 
     // Rejects what no key can hold: empty collections, NaN scores, and duplicate members or fields.
-    private static RdbValue Create(DataType type, IEnumerable<RdbElement> elements)
+    private static RdbValue Create(ValueKind kind, IEnumerable<RdbElement> elements)
     {
         var list = elements.ToList();
         InvalidRdbValueException.ThrowIfBroken(list.Count == 0, InvalidRdbValueException.Empty);
         InvalidRdbValueException.ThrowIfBroken(
             list.Exists(element => double.IsNaN(element.Score)), "a score is not a number");
         InvalidRdbValueException.ThrowIfBroken(
-            type != DataType.List && HasDuplicates(list.Select(element => element.Name)),
+            kind is not ListKind && HasDuplicates(list.Select(element => element.Name)),
             "a member or field occurs twice");
-        return new RdbValue(type, list);
+        return new RdbValue(kind, list);
     }
 
     private static RdbValue CreateList(IEnumerable<ReadOnlyMemory<byte>> values) =>
-        Create(DataType.List, values.Select(value => new RdbElement(value)));
+        Create(ValueKind.List, values.Select(value => new RdbElement(value)));
 
     private static RdbValue CreateSet(IEnumerable<ReadOnlyMemory<byte>> members) =>
-        Create(DataType.Set, members.Select(member => new RdbElement(member)));
+        Create(ValueKind.Set, members.Select(member => new RdbElement(member)));
 
     private static RdbValue CreateHash(IEnumerable<ReadOnlyMemory<byte>> fieldsAndValues) =>
-        Create(DataType.Hash, ChunkExactly(fieldsAndValues, 2).Select(pair => new RdbElement(pair[0], pair[1])));
+        Create(ValueKind.Hash, ChunkExactly(fieldsAndValues, 2).Select(pair => new RdbElement(pair[0], pair[1])));
 
     private static RdbValue CreateSortedSet(IEnumerable<ReadOnlyMemory<byte>> membersAndScores)
     {
         var members = ChunkExactly(membersAndScores, 2)
             .Select(pair => new RdbElement(pair[0], Score: ParseScore(pair[1])));
-        return Create(DataType.SortedSet, members);
+        return Create(ValueKind.SortedSet, members);
     }
 
     private static RdbValue ReadStream(RdbReader input, int version) =>
-        new(DataType.Stream, [], RdbStream.Read(input, version));
+        new(ValueKind.Stream, [], RdbStream.Read(input, version));
 
     private static IEnumerable<ReadOnlyMemory<byte>[]> ChunkExactly(
         IEnumerable<ReadOnlyMemory<byte>> items, int size) =>

@@ -128,9 +128,9 @@ public sealed class BackupValidator(long index, int chunkCount)
             return;
         }
 
-        Require(row.Type is >= DataType.String and <= DataType.ChunkedString, "a key has an unknown type");
+        Require(row.Type.IsKnown, "a key has an unknown type");
         Require(
-            row.Type == DataType.String || IsCollectionId(CollectionMetadata.Parser.ParseFrom(row.Value.Span).Id),
+            row.Type.IsInline || IsCollectionId(CollectionMetadata.Parser.ParseFrom(row.Value.Span).Id),
             "a collection has an invalid ID");
         Require(KeySummary.Of(row) is { ExpiresAtMs: >= 0, FieldExpiryMs: >= 0 }, "a key has a negative expiry");
         Require(KeySize.Of(row) is >= 0 and <= MaxKeySizeBytes, "a key has an invalid size");

@@ -23,14 +23,6 @@ internal sealed class CollectionJson(HttpMemory memory)
     private long _heldBytes;
     private bool _hasRoom = true;
 
-    /// <summary>Returns the snake_case name that the HTTP API uses for a data type.</summary>
-    public static string GetTypeName(DataType type) => type switch
-    {
-        DataType.SortedSet => "sorted_set",
-        DataType.ChunkedString => "string",
-        _ => type.ToString().ToLowerInvariant(),
-    };
-
     /// <summary>Reads a key and, if it holds a collection, renders all of its elements.</summary>
     /// <param name="memory">Is charged for the value.</param>
     /// <exception cref="ApiException">
@@ -41,21 +33,19 @@ internal sealed class CollectionJson(HttpMemory memory)
         var result = txn.Use(key);
         if (result.IsString)
         {
-            long length = result.Type == DataType.ChunkedString
-                ? StoredString.Open(txn, key, result).Length
-                : result.Value.GetValueOrDefault().Length;
+            var length = result.Kind.GetLength(txn, key, result);
             return memory.TryHoldResponse(length)
-                ? new(result with { Value = txn.GetString(result), Type = DataType.String }, Elements: null, length)
+                ? new(result with { Value = txn.GetString(result), Type = result.Kind.Code }, Elements: null, length)
                 : new(Result: null, Elements: null, length);
         }
 
         txn.Budget.RemainingReadBytes = MaxCollectionBytes;
         var json = new CollectionJson(memory);
-        var elements = result.Value is null ? null : json.RenderElements(txn, key, result.Type);
+        var elements = result.Value is null ? null : json.RenderElements(txn, key, result.Kind);
         if (txn.Budget.IsTooLarge)
         {
             throw new ApiException(ApiProblem.Unprocessable(
-                $"The {GetTypeName(result.Type)} is larger than {MaxCollectionBytes} bytes, "
+                $"The {result.Kind.ApiName} is larger than {MaxCollectionBytes} bytes, "
                 + $"counting {ExecutionBudget.ElementOverheadBytes} for each element. "
                 + "Read it incrementally with a Redis client."));
         }
@@ -97,14 +87,14 @@ internal sealed class CollectionJson(HttpMemory memory)
         return text is not null ? text : new JsonObject { ["base64"] = base64 };
     }
 
-    private JsonNode? RenderElements(Transaction txn, byte[] key, DataType type) => type switch
+    private JsonNode? RenderElements(Transaction txn, byte[] key, ValueKind kind) => kind switch
     {
-        DataType.Hash => RenderFields(RedisHash.Find(txn, key)!.Fields().Select(field => (field.Key, field.Value))),
-        DataType.Set => RenderValues(RedisSet.Find(txn, key)!.Enumerate()),
-        DataType.List => RenderValues(CollectionElements.Enumerate(txn, key)),
-        DataType.SortedSet => RenderSortedSet(txn, key),
-        DataType.Stream => RenderStream(txn, key),
-        _ => null,
+        HashKind => RenderFields(RedisHash.Find(txn, key)!.Fields().Select(field => (field.Key, field.Value))),
+        SetKind => RenderValues(RedisSet.Find(txn, key)!.Enumerate()),
+        ListKind => RenderValues(CollectionElements.Enumerate(txn, key)),
+        SortedSetKind => RenderSortedSet(txn, key),
+        StreamKind => RenderStream(txn, key),
+        StringKind => null,
     };
 
     private JsonArray RenderValues(IEnumerable<ReadOnlyMemory<byte>> values) =>

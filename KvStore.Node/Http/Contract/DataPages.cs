@@ -14,34 +14,53 @@ internal static class DataPages
     // An element is read whole before it is truncated, so a page of large ones ends early.
     private const int MaxReadBytes = 4 << 20;
 
-    /// <summary>Returns the bytes of an existing string, or the elements of an existing collection.</summary>
-    public static long GetSize(Transaction txn, ReadOnlyMemory<byte> key, in ReadResult row) => row switch
-    {
-        { IsString: true } => StoredString.Open(txn, key, row).Length,
-        { Type: DataType.Hash } => RedisHash.Find(txn, key)!.Count,
-        _ => StoredCollection.Open(txn, key, row).Count,
-    };
-
     /// <summary>Reads the elements of an existing key.</summary>
     /// <param name="cursor">A string's offset, a rank, or a stream ID as one number; 0 for the start.</param>
     /// <returns>The elements, and the cursor of the next page or null.</returns>
     public static (List<ValueElement> Elements, UInt128? Next) Read(
-        Transaction txn, byte[] key, in ReadResult row, UInt128 cursor, int limit)
+        Transaction txn, byte[] key, ReadResult row, UInt128 cursor, int limit)
     {
-        if (row.IsString)
+        return row.Kind switch
         {
-            var text = StoredString.Open(txn, key, row);
-            var offset = Math.Min(int.CreateSaturating(cursor), text.Length);
-            var end = Math.Min(offset + MaxElementBytes, text.Length);
-            var window = CreateElement(Encode($"{offset}"), text.Read(offset, end - offset));
-            return ([window with { ValueBytes = text.Length }], end < text.Length ? (UInt128)end : null);
-        }
+            StringKind => ReadString(StoredString.Open(txn, key, row)),
+            StreamKind => ReadStream(RedisStream.Find(txn, key)!),
+            ListKind => ReadByRank((stored, rank) => CreateElement(Encode($"{rank}"), new RedisList(stored).Get(rank))),
+            HashKind => ReadByRank((stored, rank) => new RedisHash(stored).GetAt(rank, withValue: true) is { } field
+                ? CreateElement(field.Key, field.Value)
+                : null), // The field has expired.
+            SetKind => ReadByRank((stored, rank) =>
+                new RedisSet(stored).GetAt(rank) is { } member ? CreateElement(member, default) : null),
+            SortedSetKind => ReadByRank((stored, rank) => new RedisSortedSet(stored).GetAt(rank) is { } scored
+                ? CreateElement(scored.Member, Encode(Score.Format(scored.Score)))
+                : null),
+        };
 
+        (List<ValueElement>, UInt128?) ReadString(StoredString text) => ReadWindow(text.Length, text.Read, cursor);
+
+        (List<ValueElement>, UInt128?) ReadStream(RedisStream stream) =>
+            TakePage(ScanStream(stream, cursor), stream.LastId.Value, limit);
+
+        (List<ValueElement>, UInt128?) ReadByRank(Func<StoredCollection, long, ValueElement?> getAt)
+        {
+            var stored = StoredCollection.Open(txn, key, row);
+            return TakePage(ScanByRank(stored, getAt, long.CreateSaturating(cursor)), (UInt128)stored.Count - 1, limit);
+        }
+    }
+
+    private static (List<ValueElement>, UInt128?) ReadWindow(
+        int length, Func<int, int, ReadOnlyMemory<byte>> read, UInt128 cursor)
+    {
+        var offset = Math.Min(int.CreateSaturating(cursor), length);
+        var end = Math.Min(offset + MaxElementBytes, length);
+        var window = CreateElement(Encode($"{offset}"), read(offset, end - offset));
+        return ([window with { ValueBytes = length }], end < length ? (UInt128)end : null);
+    }
+
+    private static (List<ValueElement>, UInt128?) TakePage(
+        IEnumerable<(UInt128, ValueElement)> remaining, UInt128 lastPosition, int limit)
+    {
         var elements = new List<ValueElement>();
         var readBytes = 0L;
-        var remaining = row.Type == DataType.Stream
-            ? ScanStream(RedisStream.Find(txn, key)!, cursor)
-            : ScanByRank(StoredCollection.Open(txn, key, row), row.Type, long.CreateSaturating(cursor));
         foreach (var (position, element) in remaining)
         {
             if (elements.Count == limit)
@@ -53,31 +72,19 @@ internal static class DataPages
             readBytes += element.NameBytes + element.ValueBytes;
             if (readBytes > MaxReadBytes)
             {
-                var isLast = row.Type == DataType.Stream
-                    ? position == RedisStream.Find(txn, key)!.LastId.Value
-                    : (long)position + 1 == StoredCollection.Open(txn, key, row).Count;
-                return (elements, isLast ? null : position + 1);
+                return (elements, position == lastPosition ? null : position + 1);
             }
         }
 
         return (elements, null);
     }
 
-    private static IEnumerable<(UInt128, ValueElement)> ScanByRank(StoredCollection stored, DataType type, long from)
+    private static IEnumerable<(UInt128, ValueElement)> ScanByRank(
+        StoredCollection stored, Func<StoredCollection, long, ValueElement?> getAt, long from)
     {
         for (var rank = from; rank < stored.Count; rank++)
         {
-            var element = type switch
-            {
-                DataType.List => CreateElement(Encode($"{rank}"), new RedisList(stored).Get(rank)),
-                DataType.Hash when new RedisHash(stored).GetAt(rank, withValue: true) is { } field =>
-                    CreateElement(field.Key, field.Value),
-                DataType.Set when new RedisSet(stored).GetAt(rank) is { } member => CreateElement(member, default),
-                DataType.SortedSet when new RedisSortedSet(stored).GetAt(rank) is { } scored =>
-                    CreateElement(scored.Member, Encode(Score.Format(scored.Score))),
-                _ => null, // A field that has expired.
-            };
-            if (element is not null)
+            if (getAt(stored, rank) is { } element)
             {
                 yield return ((UInt128)rank, element);
             }

@@ -54,18 +54,18 @@ internal sealed record KeyInfo(
         ReadOnlyMemory<byte> largeValue = default;
         if (result.Value is { } value)
         {
-            if (result.Type == DataType.String && value.Length > Limits.LargeBytes)
+            if (result.Type.IsInline && value.Length > Limits.LargeBytes)
             {
                 largeValue = value;
                 (text, base64) = Utf8.IsValid(value.Span) ? ("", default(string)) : (null, "");
             }
-            else if (result.Type == DataType.String)
+            else if (result.Type.IsInline)
             {
                 (text, base64) = ApiJson.ToTextOrBase64(value.Span);
             }
             else
             {
-                typeName = CollectionJson.GetTypeName(result.Type);
+                typeName = result.Kind.ApiName;
             }
         }
 

@@ -77,11 +77,10 @@ internal static class DataEndpoints
         return ReadAsync(context, txn =>
         {
             var (keys, next) = KeySurvey.ReadPage(txn, start);
-            var types = keys.GroupBy(key => key.Type)
-                .GroupBy(type => CollectionJson.GetTypeName(type.Key), (name, types) => new TypeTotal(
-                    name, types.Sum(type => type.Count()), types.Sum(type => type.Sum(key => key.SizeBytes))));
-            var largest = keys.OrderByDescending(key => key.SizeBytes).Take(count).Select(key => new SizedKey(
-                StoredKey.Decode(key.Key).ToArray(), CollectionJson.GetTypeName(key.Type), key.Length, key.SizeBytes));
+            var types = keys.GroupBy(key => key.Kind)
+                .Select(type => new TypeTotal(type.Key.ApiName, type.Count(), type.Sum(key => key.SizeBytes)));
+            var largest = keys.OrderByDescending(key => key.SizeBytes).Take(count).Select(key =>
+                new SizedKey(StoredKey.Decode(key.Key).ToArray(), key.Kind.ApiName, key.Length, key.SizeBytes));
             return new SizePage([.. types], [.. largest], next);
         });
     }
@@ -184,8 +183,8 @@ internal static class DataEndpoints
         var position = Precondition.WithVersion(txn, row).Position;
         return new KeyListing(
             key.ToArray(),
-            CollectionJson.GetTypeName(row.Type),
-            DataPages.GetSize(txn, key, row),
+            row.Kind.ApiName,
+            row.Kind.GetLength(txn, key, row),
             row.ExpiresAtMs == 0 ? null : row.ExpiresAtMs - txn.StartTimeMs,
             position.Index,
             new ShardPosition(position, txn.Catalog.Slots?.Self).ToETag());

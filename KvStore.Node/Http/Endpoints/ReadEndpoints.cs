@@ -110,7 +110,7 @@ internal static class ReadEndpoints
         }
 
         // The data type is known only now, and a collection needs the permission of its own read command as well.
-        caller.Authorize(GetReadCommand(result.Type), key);
+        caller.Authorize(result.Kind.ReadCommand, key);
         var token = SessionToken.Format(context, sessionPosition.Max(result.Position));
         if (result.Value is null)
         {
@@ -144,17 +144,6 @@ internal static class ReadEndpoints
             }
         }
     }
-
-    // Returns the Redis command that reads a whole value of the given type.
-    private static string GetReadCommand(DataType type) => type switch
-    {
-        DataType.Hash => "hgetall",
-        DataType.List => "lrange",
-        DataType.Set => "smembers",
-        DataType.SortedSet => "zrange",
-        DataType.Stream => "xrange",
-        _ => "get",
-    };
 
     private static async Task<IResult> ListKeysAsync(
         HttpContext context,

@@ -47,9 +47,9 @@ internal sealed class StateWriter(
 
         if (hasCollections)
         {
-            var rows = Scan(isText: true).Where(row => row.Type is not (DataType.String or DataType.ChunkedString));
+            var rows = Scan(isText: true).Where(row => !row.Type.IsString);
             json.WriteStartObject("types"u8);
-            await WriteRowsAsync(rows, row => json.WriteString(row.Key.Span, CollectionJson.GetTypeName(row.Type)));
+            await WriteRowsAsync(rows, row => json.WriteString(row.Key.Span, row.Kind.ApiName));
             json.WriteEndObject();
         }
 
@@ -73,7 +73,7 @@ internal sealed class StateWriter(
         ValueTask WriteTextValueAsync(StateRow row)
         {
             keyCount++;
-            if (row.Type != DataType.String)
+            if (!row.Type.IsInline)
             {
                 hasCollections = true;
                 json.WriteNull(row.Key.Span);
@@ -93,7 +93,7 @@ internal sealed class StateWriter(
     }
 
     private ValueTask WriteBinaryValueAsync(StateRow row) =>
-        row.Type == DataType.String && !Utf8.IsValid(row.Value.Span)
+        row.Type.IsInline && !Utf8.IsValid(row.Value.Span)
             ? WriteStringAsync(row.Key.Span, row, isText: false)
             : ValueTask.CompletedTask;
 
@@ -102,14 +102,14 @@ internal sealed class StateWriter(
     {
         json.WriteStartObject();
         json.WriteBase64String("key_base64"u8, row.Key.Span);
-        if (row.Type == DataType.String)
+        if (row.Type.IsInline)
         {
             var isText = Utf8.IsValid(row.Value.Span);
             await WriteStringAsync(isText ? "value"u8 : "value_base64"u8, row, isText);
         }
         else
         {
-            json.WriteString("type"u8, CollectionJson.GetTypeName(row.Type));
+            json.WriteString("type"u8, row.Kind.ApiName);
         }
 
         json.WriteNumber("version"u8, GetVersion(row));
@@ -139,7 +139,7 @@ internal sealed class StateWriter(
     // Passes each row on with the whole value of a string.
     private Task WriteValuesAsync(bool isText, Func<StateRow, ValueTask> writeRow) => WriteRowsAsync(
         Scan(isText, withStrings: true),
-        row => row.Type == DataType.ChunkedString ? WriteChunkedStringAsync(row, writeRow) : writeRow(row));
+        row => row.Type.IsChunked ? WriteChunkedStringAsync(row, writeRow) : writeRow(row));
 
     private async ValueTask WriteChunkedStringAsync(StateRow row, Func<StateRow, ValueTask> writeRow)
     {

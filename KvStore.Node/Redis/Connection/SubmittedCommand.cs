@@ -53,7 +53,7 @@ internal sealed class SubmittedCommand : PendingCommand, IPendingReply, IRelayed
         long bytes = 0,
         bool isExpensive = false,
         bool runsInOrder = false,
-        (IEnumerable<ReadOnlyMemory<byte>> Keys, DataType? Type)? wait = null)
+        (IEnumerable<ReadOnlyMemory<byte>> Keys, ValueKind? Type)? wait = null)
         : base(key, connection.Server.Time.GetTimestamp())
     {
         _connection = connection;

@@ -56,7 +56,7 @@ internal sealed class WatchedKey(DatabaseKey key)
             txn.Namespace,
             txn.Catalog.GetAssignedIndex(key.Database),
             row.Value is null ? null : row.Position,
-            row.Type == DataType.Hash ? new RedisHash(StoredCollection.Open(txn, key.Key, row)).Count : 0,
+            row.Type.HasFieldExpiry ? row.Kind.GetLength(txn, key.Key, row) : 0,
             txn.StartIndex,
             txn.StartSequence);
         txn.Select(selected);

@@ -12,13 +12,13 @@ internal static class KeySizesSection
     private const int BucketCount = 65; // The first is for empty strings.
 
     // In the order of Redis, which leaves out streams.
-    private static readonly (string Name, DataType[] Types)[] Histograms =
+    private static readonly (string Name, ValueKind Kind)[] Histograms =
     [
-        ("strings_sizes", [DataType.String, DataType.ChunkedString]),
-        ("lists_items", [DataType.List]),
-        ("sets_items", [DataType.Set]),
-        ("zsets_items", [DataType.SortedSet]),
-        ("hashes_items", [DataType.Hash]),
+        ("strings_sizes", ValueKind.String),
+        ("lists_items", ValueKind.List),
+        ("sets_items", ValueKind.Set),
+        ("zsets_items", ValueKind.SortedSet),
+        ("hashes_items", ValueKind.Hash),
     ];
 
     public static List<string> GetLines(Transaction txn)
@@ -51,9 +51,9 @@ internal static class KeySizesSection
         do
         {
             (var keys, start) = KeySurvey.ReadPage(txn, start);
-            foreach (var (histogram, (_, types)) in counts.Zip(Histograms))
+            foreach (var (histogram, (_, kind)) in counts.Zip(Histograms))
             {
-                foreach (var key in keys.Where(key => types.Contains(key.Type)))
+                foreach (var key in keys.Where(key => key.Kind == kind))
                 {
                     histogram[64 - BitOperations.LeadingZeroCount((ulong)key.Length)]++;
                 }

@@ -22,7 +22,7 @@ internal sealed class BlockingPop
             RequiresCommit = true,
             AllowsLeaseRead = true,
             BlockingKeys = Array.ConvertAll(keys, KeyName.Parse),
-            BlockingType = DataType.List,
+            BlockingType = ValueKind.List,
         };
     }
 

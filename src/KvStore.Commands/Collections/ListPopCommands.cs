@@ -44,14 +44,14 @@ internal static class ListPopCommands
     private static Reply RPopLPush(Transaction txn, Arguments request) =>
         Move(txn, request, fromLeft: false, toLeft: true);
 
-    private static KeyWait WaitForAnyKey(Arguments request) => KeyWait.ForKeys(DataType.List, request);
+    private static KeyWait WaitForAnyKey(Arguments request) => KeyWait.ForKeys(ValueKind.List, request);
 
-    private static KeyWait WaitForCountedKeys(Arguments request) => KeyWait.ForCountedKeys(DataType.List, request);
+    private static KeyWait WaitForCountedKeys(Arguments request) => KeyWait.ForCountedKeys(ValueKind.List, request);
 
-    private static KeyWait WaitForSource(Arguments request) => KeyWait.ForKeys(DataType.List, request, 1);
+    private static KeyWait WaitForSource(Arguments request) => KeyWait.ForKeys(ValueKind.List, request, 1);
 
     private static KeyWait WaitForElements(Arguments request) =>
-        new(DataType.List, [request[1]], KeyWait.ParseTimeout(request, 5));
+        new(ValueKind.List, [request[1]], KeyWait.ParseTimeout(request, 5));
 
     private static bool ParseIsLeft(Arguments request, int index) => request.GetChoice(index, "LEFT"u8, "RIGHT"u8);
 

@@ -121,7 +121,7 @@ internal static class SetAlgebraCommands
     {
         // The result is read in full before the destination is replaced, because it can be one of the sources.
         var members = CombineSets(txn, request.Rest.Skip(1), operation).ToList();
-        return StoredCollection.Store(txn, request[1], DataType.Set, GetEventName(request), collection =>
+        return StoredCollection.Store(txn, request[1], ValueKind.Set, GetEventName(request), collection =>
         {
             var destination = new RedisSet(collection);
             members.ForEach(member => destination.AddNew(member.Member));

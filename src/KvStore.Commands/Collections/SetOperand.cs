@@ -12,7 +12,7 @@ internal readonly record struct SetOperand(IScoredSet? Set, double Weight = 1, b
 
     /// <summary>Looks up a key that must hold a set or a sorted set, if it exists.</summary>
     public static SetOperand Find(Transaction txn, ReadOnlyMemory<byte> key) =>
-        new(txn.Read(key.Span).Type == DataType.Set ? RedisSet.Find(txn, key) : RedisSortedSet.Find(txn, key));
+        new(txn.Read(key.Span).Kind is SetKind ? RedisSet.Find(txn, key) : RedisSortedSet.Find(txn, key));
 
     /// <summary>Replaces NaN with 0, as Redis does for zero times infinity and for infinity minus infinity.</summary>
     public static double ZeroIfNaN(double score) => double.IsNaN(score) ? 0 : score;

@@ -107,7 +107,7 @@ internal static class SortedSetCommands
     /// <summary>Replaces a key's value with a sorted set of distinct members, and returns their number.</summary>
     /// <param name="eventName">The keyspace event, unless there are no members and the key is deleted.</param>
     public static long Store(Transaction txn, ReadOnlyMemory<byte> key, List<ScoredMember> members, string eventName) =>
-        StoredCollection.Store(txn, key, DataType.SortedSet, eventName, collection =>
+        StoredCollection.Store(txn, key, ValueKind.SortedSet, eventName, collection =>
         {
             var set = new RedisSortedSet(collection);
             members.ForEach(member => set.Put(member.Member.Span, member.Score, oldScore: null));

@@ -30,9 +30,10 @@ internal static class SortedSetPopCommands
             (txn, request) => MultiPop(txn, request, numKeysIndex: 2), WaitForCountedKeys),
     ];
 
-    private static KeyWait WaitForAnyKey(Arguments request) => KeyWait.ForKeys(DataType.SortedSet, request);
+    private static KeyWait WaitForAnyKey(Arguments request) => KeyWait.ForKeys(ValueKind.SortedSet, request);
 
-    private static KeyWait WaitForCountedKeys(Arguments request) => KeyWait.ForCountedKeys(DataType.SortedSet, request);
+    private static KeyWait WaitForCountedKeys(Arguments request) =>
+        KeyWait.ForCountedKeys(ValueKind.SortedSet, request);
 
     private static List<ScoredMember> PopMembers(RedisSortedSet set, long count, bool isMax)
     {

@@ -33,7 +33,7 @@ internal static class DumpCommands
     /// <summary><c>DUMP key</c></summary>
     private static Reply Dump(Transaction txn, Arguments request)
     {
-        if (RdbConverter.Dump(txn, request[1]) is not { } value)
+        if (RdbForm.Dump(txn, request[1]) is not { } value)
         {
             return Reply.Null;
         }
@@ -71,7 +71,7 @@ internal static class DumpCommands
         }
 
         var old = txn.Read(key.Span);
-        RdbConverter.Restore(txn, key, value, expiresAtMs);
+        value.Form.Restore(txn, key, value, expiresAtMs);
         KeyCommands.NotifyIfRecreated(txn, key, old);
         txn.Notify(KeyspaceEventFlags.Generic, "restore", key);
         txn.NotifyOverwritten(key, old, txn.ReadRow(key.Span).Type);

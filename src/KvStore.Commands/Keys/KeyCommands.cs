@@ -28,14 +28,6 @@ internal static class KeyCommands
         new("move", arity: 3, Write | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.ReadWrite), Move),
     ];
 
-    /// <summary>Returns the name that <c>TYPE</c> and <c>SCAN</c> use for a data type.</summary>
-    public static string GetTypeName(DataType type) => type switch
-    {
-        DataType.SortedSet => "zset",
-        DataType.ChunkedString => "string",
-        _ => type.ToString().ToLowerInvariant(),
-    };
-
     /// <summary>
     /// Records <c>new</c> for an existing key that <c>RENAME</c>, <c>COPY</c> or <c>RESTORE</c> has replaced, as Redis
     /// does. The transaction itself records that event only for a key that was missing.
@@ -74,7 +66,7 @@ internal static class KeyCommands
     private static Reply Type(Transaction txn, Arguments request)
     {
         var stored = txn.Read(request[1].Span);
-        return Reply.Status(stored.Value is null ? "none" : GetTypeName(stored.Type));
+        return Reply.Status(stored.Value is null ? "none" : stored.Kind.Name);
     }
 
     /// <summary><c>DEL key [key ...]</c>, and its alias <c>UNLINK</c>.</summary>

@@ -7,6 +7,7 @@ namespace KvStore.Commands;
 /// <summary>The commands that count or list the keys of a database. None of them reads a value.</summary>
 internal static class KeyspaceCommands
 {
+    private const StringComparison IgnoringCase = StringComparison.OrdinalIgnoreCase;
     private const AclCategories DangerousKeyspace = AclCategories.Keyspace | AclCategories.Dangerous;
 
     public static DataCommand[] All { get; } =
@@ -51,7 +52,7 @@ internal static class KeyspaceCommands
             var key = StoredKey.Decode(row.Key);
             var isListed = scan.Matches(key.Span)
                 && keyspace.Resolve(row) is { Type: { } type }
-                && (scan.TypeName is null || scan.TypeName == KeyCommands.GetTypeName(type));
+                && (scan.TypeName is null || ValueKind.Of(type).Name.Equals(scan.TypeName, IgnoringCase));
             return isListed ? [Keep(txn, key)] : [];
         }
     }

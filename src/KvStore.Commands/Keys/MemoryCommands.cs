@@ -9,8 +9,6 @@ namespace KvStore.Commands;
 /// </summary>
 internal static class MemoryCommands
 {
-    private const int MetadataBytes = 32; // About what a collection's own row holds.
-
     public static DataCommand[] All { get; } =
     [
         new("memory", arity: -2, ReadOnly, AclCategories.None, KeySpec.One(KeyAccess.None, index: 2),
@@ -47,21 +45,8 @@ internal static class MemoryCommands
     {
         _ = request.ParseOptions(3, "SAMPLES 1").GetInteger("SAMPLES", CommandException.Syntax, min: 0);
         var key = request[2];
-        if (txn.Read(key.Span) is not { Value: not null } row)
-        {
-            return Reply.Null;
-        }
-
-        if (row.IsString)
-        {
-            return key.Length + StoredString.Open(txn, key, row).Length + KeySize.OverheadBytes;
-        }
-
-        var collection = StoredCollection.Open(txn, key, row);
-        var storedBytes = collection.Metadata is { HasElementBytes: true } metadata
-            ? metadata.ElementBytes
-            : collection.EstimateElementBytes();
-        var expiredBytes = row.Type == DataType.Hash ? new RedisHash(collection).MeasureExpiredFields() : 0;
-        return key.Length + MetadataBytes + KeySize.OverheadBytes + Math.Max(0, storedBytes - expiredBytes);
+        return txn.Read(key.Span) is { Value: not null } row
+            ? key.Length + KeySize.OverheadBytes + row.Kind.GetSizeBytes(txn, key, row)
+            : Reply.Null;
     }
 }

@@ -43,7 +43,7 @@ internal static class SortCommands
 
         // All values are read before the destination is replaced, because it can be one of the source keys.
         var values = GetSortedValues(txn, request, options).ToList();
-        return StoredCollection.Store(txn, destination, DataType.List, "sortstore", collection =>
+        return StoredCollection.Store(txn, destination, ValueKind.List, "sortstore", collection =>
         {
             var list = new RedisList(collection);
             values.ForEach(value => list.Push(value.GetValueOrDefault(), isLeft: false));
@@ -167,6 +167,6 @@ internal static class SortCommands
             return txn.GetString(row);
         }
 
-        return row.Type == DataType.Hash ? new RedisHash(StoredCollection.Open(txn, key, row)).Get(field) : null;
+        return row.Kind is HashKind ? new RedisHash(StoredCollection.Open(txn, key, row)).Get(field) : null;
     }
 }

@@ -9,7 +9,7 @@ namespace KvStore.Commands;
 /// </param>
 /// <param name="Keys">The keys, in the order of the request.</param>
 /// <param name="Timeout">How long the client waits; infinite for no limit.</param>
-public sealed record KeyWait(DataType? Type, IEnumerable<ReadOnlyMemory<byte>> Keys, TimeSpan Timeout)
+public sealed record KeyWait(ValueKind? Type, IEnumerable<ReadOnlyMemory<byte>> Keys, TimeSpan Timeout)
 {
     private static readonly TimeSpan MaxTimeout = TimeSpan.FromDays(49); // The limit of .NET timers.
 
@@ -27,13 +27,13 @@ public sealed record KeyWait(DataType? Type, IEnumerable<ReadOnlyMemory<byte>> K
 
     /// <summary>Parses a request such as <c>BLPOP</c>, which starts with keys and ends with the timeout.</summary>
     /// <param name="count">The number of leading keys to wait for; 1 for <c>BLMOVE</c>.</param>
-    internal static KeyWait ForKeys(DataType type, Arguments request, int count = int.MaxValue) =>
+    internal static KeyWait ForKeys(ValueKind type, Arguments request, int count = int.MaxValue) =>
         new(type, request.Rest.SkipLast(1).Take(count), ParseTimeout(request, request.Count - 1));
 
     /// <summary>
     /// Parses a request such as <c>BLMPOP</c>, which starts with the timeout, a key count and the keys.
     /// </summary>
-    internal static KeyWait ForCountedKeys(DataType type, Arguments request)
+    internal static KeyWait ForCountedKeys(ValueKind type, Arguments request)
     {
         var timeout = ParseTimeout(request, 1);
         return new KeyWait(type, request.GetKeys(2, CommandException.InvalidNumKeys), timeout);

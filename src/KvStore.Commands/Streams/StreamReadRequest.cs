@@ -103,7 +103,7 @@ internal sealed record StreamReadRequest(
             : null;
 
         // A group read wakes on any change to the key, because deleting the stream must fail it with NOGROUP.
-        var awaitedType = IsGroupRead ? (DataType?)null : DataType.Stream;
+        var awaitedType = IsGroupRead ? null : ValueKind.Stream;
         var keys = Streams.Select(stream => stream.Key);
         return new KeyWait(awaitedType, keys, KeyWait.ToTimeout(timeoutMs / 1_000.0)) { RetryInterval = retryInterval };
     }

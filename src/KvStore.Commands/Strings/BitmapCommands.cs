@@ -162,7 +162,7 @@ internal static class BitmapCommands
 
     // A missing key reads as an empty bitmap.
     private static ReadOnlyMemory<byte> ReadBitmap(Transaction txn, ReadOnlyMemory<byte> key) =>
-        txn.Read(key.Span, DataType.String).Value.GetValueOrDefault();
+        txn.ReadString(key.Span).Value.GetValueOrDefault();
 
     // Returns one reply per operation.
     private static Reply[] ApplyOperations(

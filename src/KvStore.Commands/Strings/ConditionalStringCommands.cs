@@ -20,7 +20,7 @@ internal static class ConditionalStringCommands
 
     /// <summary><c>DIGEST key</c></summary>
     private static Reply Digest(Transaction txn, Arguments request) =>
-        txn.Read(request[1].Span, DataType.String).Value is { } value
+        txn.ReadString(request[1].Span).Value is { } value
             ? ValueCondition.ComputeDigest(value)
             : Reply.Null;
 
@@ -48,7 +48,7 @@ internal static class ConditionalStringCommands
     /// <summary><c>DELIFEQ key value</c>, which is Valkey's form of <c>DELEX key IFEQ value</c>.</summary>
     private static Reply DelIfEq(Transaction txn, Arguments request)
     {
-        var value = txn.Read(request[1].Span, DataType.String).Value;
+        var value = txn.ReadString(request[1].Span).Value;
         var condition = new ValueCondition(request[2], IsDigest: false, RequiresMatch: true);
         return condition.IsMet(value) && txn.Delete(request[1]) ? 1 : 0;
     }
@@ -77,7 +77,7 @@ internal static class ConditionalStringCommands
         for (var i = 0; i < keys.Length; i++)
         {
             // Unlike SET, Redis's MSETEX records the expiry first, and stores a value whose expiry has passed.
-            txn.NotifyOverwriting(keys[i], DataType.String);
+            txn.NotifyOverwriting(keys[i], ValueKind.String.Code);
             txn.Put(keys[i], request[3 + (2 * i)], keepsTtl ? txn.Read(keys[i].Span).ExpiresAtMs : expiresAtMs);
             if (expiry is not null)
             {

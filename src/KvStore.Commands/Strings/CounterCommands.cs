@@ -33,7 +33,7 @@ internal static class CounterCommands
     /// <summary><c>INCRBYFLOAT key increment</c></summary>
     private static Reply IncrByFloat(Transaction txn, Arguments request)
     {
-        var old = txn.Read(request[1].Span, DataType.String);
+        var old = txn.ReadString(request[1].Span);
         var sum = NumericString.AddFloat(old.Value, request[2]);
         txn.Put(request[1], sum, old.ExpiresAtMs);
         txn.Notify(KeyspaceEventFlags.String, "incrbyfloat", request[1]);
@@ -67,7 +67,7 @@ internal static class CounterCommands
         CommandException.ThrowIf(lowerBound > upperBound, "ERR LBOUND can't be greater than UBOUND");
         var expiresAtMs = expiry?.Format.Parse(txn, request, expiry.Value.ValueIndex) ?? 0;
 
-        var old = txn.Read(request[1].Span, DataType.String);
+        var old = txn.ReadString(request[1].Span);
         var oldValue = ParseOperand(old.Value, isFloat, "value") ?? 0;
         var newValue = Math.Clamp(oldValue + increment, lowerBound, upperBound);
         if (newValue != oldValue + increment && !options.Has("SATURATE"))
@@ -102,7 +102,7 @@ internal static class CounterCommands
     /// <summary><c>INCR key</c>, <c>DECR key</c> and <c>INCRBY key increment</c>.</summary>
     private static long Increment(Transaction txn, ReadOnlyMemory<byte> key, long increment)
     {
-        var old = txn.Read(key.Span, DataType.String);
+        var old = txn.ReadString(key.Span);
         var sum = NumericString.AddInteger(old.Value, increment);
         txn.Put(key, NumericString.Format(sum), old.ExpiresAtMs);
         txn.Notify(KeyspaceEventFlags.String, "incrby", key);

@@ -73,7 +73,7 @@ internal struct SetOptions
     {
         if (ReturnsOldValue || Condition is not null)
         {
-            return txn.Read(key, DataType.String);
+            return txn.ReadString(key);
         }
 
         return _onlyIfAbsent || _onlyIfExists || KeepsTtl ? txn.ReadForUpdate(key) : default;

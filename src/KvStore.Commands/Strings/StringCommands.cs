@@ -32,7 +32,7 @@ internal static class StringCommands
     ];
 
     /// <summary><c>GET key</c></summary>
-    private static Reply Get(Transaction txn, Arguments request) => txn.Read(request[1].Span, DataType.String).Value;
+    private static Reply Get(Transaction txn, Arguments request) => txn.ReadString(request[1].Span).Value;
 
     /// <summary><c>MGET key [key ...]</c></summary>
     private static Reply MGet(Transaction txn, Arguments request)
@@ -141,7 +141,7 @@ internal static class StringCommands
     /// <summary><c>GETSET key value</c></summary>
     private static Reply GetSet(Transaction txn, Arguments request)
     {
-        var old = txn.Read(request[1].Span, DataType.String);
+        var old = txn.ReadString(request[1].Span);
         txn.SetString(request[1], request[2]);
         return old.Value;
     }
@@ -149,7 +149,7 @@ internal static class StringCommands
     /// <summary><c>GETDEL key</c></summary>
     private static Reply GetDel(Transaction txn, Arguments request)
     {
-        var old = txn.Read(request[1].Span, DataType.String);
+        var old = txn.ReadString(request[1].Span);
         txn.Delete(request[1]);
         return old.Value;
     }

@@ -181,9 +181,9 @@ public sealed partial class Entry
     private static ByteString GetCollectionId(StateRow element) => ElementRow.GetCollectionId(element.Key);
 
     private static StateRow WithWholeString(StateRow row, Dictionary<ByteString, ReadOnlyMemory<byte>> strings) =>
-        row.Type == DataType.ChunkedString
+        row.Type.IsChunked
         && strings.TryGetValue(CollectionMetadata.Parser.ParseFrom(row.Value.Span).Id, out var value)
-            ? row with { Type = DataType.String, Value = value }
+            ? row.WithWholeString(value)
             : row;
 
     // Returns the value of each chunked string that the entry holds in full, by its collection ID.
@@ -191,7 +191,7 @@ public sealed partial class Entry
     {
         var strings = new Dictionary<ByteString, ReadOnlyMemory<byte>>();
         ILookup<ByteString, StateRow>? elementsById = null;
-        foreach (var row in GetKeyRows().Where(static row => row.Type == DataType.ChunkedString))
+        foreach (var row in GetKeyRows().Where(static row => row.Type.IsChunked))
         {
             elementsById ??= GetRows().Where(IsElement).ToLookup(GetCollectionId);
 

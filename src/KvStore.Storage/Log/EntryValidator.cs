@@ -19,7 +19,7 @@ internal static class EntryValidator
         for (var i = 0; i < keyCount; i++)
         {
             var summary = KeySummary.Of(entry.GetRow(i));
-            ThrowIf(summary.Type is < DataType.String or > DataType.ChunkedString, "a key has an unknown type");
+            ThrowIf(summary.Type is { IsKnown: false }, "a key has an unknown type");
             ThrowIf(summary.ExpiresAtMs < 0 || summary.FieldExpiryMs < 0, "a key has a negative expiry");
         }
 

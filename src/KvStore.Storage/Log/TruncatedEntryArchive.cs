@@ -45,7 +45,7 @@ internal sealed class TruncatedEntryArchive(string directory)
                 .Where(row => !row.Key.Span.SequenceEqual(DatabaseCatalog.RowKey))
                 .ToList();
             var collections = rows
-                .Where(row => row.Type != DataType.String)
+                .Where(row => !row.Type.IsInline)
                 .ToDictionary(row => CollectionMetadata.Parser.ParseFrom(row.Value.Span).Id);
             foreach (var row in rows)
             {
@@ -109,7 +109,7 @@ internal sealed class TruncatedEntryArchive(string directory)
         {
             line["value"] = null;
         }
-        else if (row.Type == DataType.String)
+        else if (row.Type.IsInline)
         {
             AddBytes(line, "value", row.Value.Span);
         }

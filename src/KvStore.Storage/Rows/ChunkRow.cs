@@ -1,6 +1,6 @@
 namespace KvStore.Storage;
 
-/// <summary>The layout of the element rows of a <see cref="DataType.ChunkedString"/>.</summary>
+/// <summary>The layout of the element rows of a chunked string.</summary>
 /// <remarks>
 /// The bytes are in two kinds of rows. Extents are large, hold the value with which the string was created, and never
 /// change. Pages are small, hold later changes, and override the extents. Whatever neither covers reads as zeros.

@@ -27,11 +27,11 @@ public sealed partial class CollectionMetadata
     /// <summary>Reads <see cref="ElementBytes"/> from encoded metadata without allocating.</summary>
     internal static long ReadElementBytes(ReadOnlySpan<byte> encoded) => ReadNumber(encoded, ElementBytesFieldNumber);
 
-    /// <summary>Reads <see cref="Count"/> from encoded metadata without allocating.</summary>
-    internal static long ReadCount(ReadOnlySpan<byte> encoded) => ReadNumber(encoded, CountFieldNumber);
-
-    /// <summary>Reads <see cref="StringBytes"/> from encoded metadata without allocating.</summary>
-    internal static long ReadStringBytes(ReadOnlySpan<byte> encoded) => ReadNumber(encoded, StringBytesFieldNumber);
+    /// <summary>Reads <see cref="StringBytes"/>, or else <see cref="Count"/>, without allocating.</summary>
+    internal static long ReadLength(ReadOnlySpan<byte> encoded) =>
+        ReadNumber(encoded, StringBytesFieldNumber) is > 0 and var bytes
+            ? bytes
+            : ReadNumber(encoded, CountFieldNumber);
 
     /// <summary>Adjusts <see cref="ElementBytes"/>, unless the collection has yet to be measured.</summary>
     /// <param name="count">The number of elements that are added; negative if they are removed.</param>

@@ -15,16 +15,17 @@ public static class KeySize
     public const int OverheadBytes = 48;
 
     /// <summary>Returns the size of a key's row without <see cref="OverheadBytes"/>; 0 for a tombstone.</summary>
-    internal static long Of(in StateRow row) => row.IsDeleted ? 0 : Of(row.Key.Length, row.Type, row.Value.Span);
+    internal static long Of(in StateRow row) =>
+        row.IsDeleted ? 0 : Of(row.Key.Length, row.Type.IsInline, row.Value.Span);
 
     /// <summary>Returns the size of a key without <see cref="OverheadBytes"/>; 0 if it is missing.</summary>
     internal static long Of(int storedKeyBytes, in ReadResult row) =>
-        row.Value is { } value ? Of(storedKeyBytes, row.Type, value.Span) : 0;
+        row.Value is { } value ? Of(storedKeyBytes, row.Type.IsInline, value.Span) : 0;
 
     /// <summary>Returns the size of a row in its stored form, without <see cref="OverheadBytes"/>.</summary>
     internal static long OfStored(ReadOnlySpan<byte> storedKey, ReadOnlySpan<byte> row) =>
-        Of(storedKey.Length, StateRow.DecodeType(row), row[StateRow.HeaderBytes..]);
+        Of(storedKey.Length, StateRow.DecodeType(row).IsInline, row[StateRow.HeaderBytes..]);
 
-    private static long Of(int storedKeyBytes, DataType type, ReadOnlySpan<byte> value) =>
-        storedKeyBytes + value.Length + (type == DataType.String ? 0 : CollectionMetadata.ReadElementBytes(value));
+    private static long Of(int storedKeyBytes, bool isInline, ReadOnlySpan<byte> value) =>
+        storedKeyBytes + value.Length + (isInline ? 0 : CollectionMetadata.ReadElementBytes(value));
 }

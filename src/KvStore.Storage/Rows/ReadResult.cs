@@ -17,7 +17,7 @@ public readonly record struct ReadResult(
     internal bool IsNotCached => Position.Index < 0;
 
     /// <summary>Whether the row exists and holds a string, inline or chunked.</summary>
-    public bool IsString => Value is not null && Type is DataType.String or DataType.ChunkedString;
+    public bool IsString => Value is not null && Type.IsString;
 
     /// <summary>Returns the result of reading a row or a tombstone.</summary>
     public static ReadResult FromRow(in StateRow row, LogPosition position) =>

@@ -73,6 +73,10 @@ public readonly record struct StateRow(
         }
     }
 
+    /// <summary>Returns the row of a chunked string as that of an inline one, with all of its bytes.</summary>
+    internal StateRow WithWholeString(ReadOnlyMemory<byte> value) =>
+        this with { Value = value, Type = DataType.String };
+
     /// <summary>Writes the stored form of the row: the header followed by the value.</summary>
     internal void Encode(IBufferWriter<byte> output)
     {

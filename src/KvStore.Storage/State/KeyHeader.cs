@@ -3,30 +3,30 @@ namespace KvStore.Storage;
 /// <summary>What eviction and a <see cref="KeySurvey"/> need to know of a key's row.</summary>
 /// <param name="Key">The <see cref="StoredKey"/>.</param>
 /// <param name="Index">The log index of the entry that wrote the row.</param>
-/// <param name="ExpiresAtMs">The expiry in cluster time, or 0 if there is no TTL.</param>
 /// <param name="SizeBytes">See <see cref="KeySize"/>.</param>
-/// <param name="Length">The bytes of a string, or the elements of a collection.</param>
+/// <param name="Length">The bytes of a text, or the elements of a collection.</param>
 public readonly record struct KeyHeader(
-    ReadOnlyMemory<byte> Key, long Index, long ExpiresAtMs, long SizeBytes, DataType Type, long Length)
+    ReadOnlyMemory<byte> Key, long Index, KeySummary Summary, long SizeBytes, long Length)
 {
     private const int LookupBatchKeys = 128; // It bounds the values that are in memory at once.
+
+    /// <summary>The expiry in cluster time, or 0 if there is no TTL.</summary>
+    public long ExpiresAtMs => Summary.ExpiresAtMs;
 
     internal static KeyHeader Of(in StateRow row) => new(
         row.Key,
         row.Index,
-        row.ExpiresAtMs,
+        KeySummary.Of(row),
         KeySize.Of(row) + KeySize.OverheadBytes,
-        row.Type,
-        ReadLength(row.Type, row.Value.Span));
+        ReadLength(row.Type.IsInline, row.Value.Span));
 
     /// <summary>Describes a row in its stored form, and copies its key.</summary>
     internal static KeyHeader OfStored(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row) => new(
         key.ToArray(),
         BinaryPrimitives.ReadInt64BigEndian(row),
-        StateRow.DecodeExpiry(row),
+        KeySummary.OfStored(row),
         KeySize.OfStored(key, row) + KeySize.OverheadBytes,
-        StateRow.DecodeType(row),
-        ReadLength(StateRow.DecodeType(row), row[StateRow.HeaderBytes..]));
+        ReadLength(StateRow.DecodeType(row).IsInline, row[StateRow.HeaderBytes..]));
 
     /// <summary>Adds the headers of those stored keys that exist, without caching their values.</summary>
     internal static void LookUp(KeySource source, List<ReadOnlyMemory<byte>> keys, List<KeyHeader> headers)
@@ -46,10 +46,6 @@ public readonly record struct KeyHeader(
         }
     }
 
-    private static long ReadLength(DataType type, ReadOnlySpan<byte> value) => type switch
-    {
-        DataType.String => value.Length,
-        DataType.ChunkedString => CollectionMetadata.ReadStringBytes(value),
-        _ => CollectionMetadata.ReadCount(value),
-    };
+    private static long ReadLength(bool isInline, ReadOnlySpan<byte> value) =>
+        isInline ? value.Length : CollectionMetadata.ReadLength(value);
 }

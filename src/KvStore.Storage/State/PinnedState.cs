@@ -224,7 +224,7 @@ public sealed class PinnedState : IDisposable
             rowCount++;
             if (isMatch(key))
             {
-                var isWhole = stored.IsEmpty || StateRow.DecodeType(stored) == DataType.Hash;
+                var isWhole = stored.IsEmpty || StateRow.DecodeType(stored).HasFieldExpiry;
                 var kept = isWhole ? stored : stored[..StateRow.HeaderBytes];
                 matches.Add((key.ToArray(), kept.IsEmpty ? null : kept.ToArray()));
             }

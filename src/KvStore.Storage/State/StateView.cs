@@ -104,7 +104,7 @@ public sealed class StateView : IDisposable
             .Select(row => row.Value);
 
     /// <summary>Returns one of the <see cref="Rows"/>, with a chunked string assembled into a plain one.</summary>
-    public StateRow WithWholeString(StateRow row) => row.Type == DataType.ChunkedString ? AssembleString(row) : row;
+    public StateRow WithWholeString(StateRow row) => row.Type.IsChunked ? AssembleString(row) : row;
 
     /// <summary>
     /// Enumerates the live top-level rows of all namespaces under their stored keys, and then the element rows of all
@@ -124,7 +124,7 @@ public sealed class StateView : IDisposable
 
     private static StateRow Copy(ReadOnlySpan<byte> key, ReadOnlySpan<byte> stored, bool withStrings)
     {
-        var isNeeded = withStrings || StateRow.DecodeType(stored) != DataType.String;
+        var isNeeded = withStrings || !StateRow.DecodeType(stored).IsInline;
         return StateRow.Decode(key.ToArray(), (isNeeded ? stored : stored[..StateRow.HeaderBytes]).ToArray());
     }
 
@@ -170,7 +170,7 @@ public sealed class StateView : IDisposable
     {
         var metadata = CollectionMetadata.Parser.ParseFrom(row.Value.Span);
         var chunks = Scan(KeyRange.WithPrefix(TreeId.OfCollection(metadata.Id).Prefix));
-        return row with { Value = ChunkRow.Assemble(metadata, chunks), Type = DataType.String };
+        return row.WithWholeString(ChunkRow.Assemble(metadata, chunks));
     }
 
     private bool HasOnlyExpiredFields(StateRow row)

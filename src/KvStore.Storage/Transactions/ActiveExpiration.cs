@@ -120,7 +120,7 @@ public static class ActiveExpiration
 
         if (txn.Read(key.Span).Value is not null)
         {
-            return row.Type == DataType.Hash ? DeleteExpiredFields(txn, key, row, maxFields) : 0;
+            return row.Type.HasFieldExpiry ? DeleteExpiredFields(txn, key, row, maxFields) : 0;
         }
 
         txn.DeleteMissing(key, row);
@@ -171,7 +171,7 @@ public static class ActiveExpiration
             hash.ClearElementBytes(); // Like an untouched hash of format 5, it is estimated by its next change.
         }
 
-        txn.PutRow(key, hash.ToByteArray(), DataType.Hash, row.ExpiresAtMs, row.Position.Index);
+        txn.PutRow(key, hash.ToByteArray(), row.Type, row.ExpiresAtMs, row.Position.Index);
         if (expired.Count > 0)
         {
             txn.Notify(

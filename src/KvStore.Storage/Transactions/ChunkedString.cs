@@ -3,7 +3,7 @@ using static KvStore.Storage.ChunkRow;
 namespace KvStore.Storage;
 
 /// <summary>
-/// A string that is stored like a collection (<see cref="DataType.ChunkedString"/>): the key holds only metadata, so
+/// A string that is stored like a collection: the key holds only metadata, so
 /// commands that delete, rename, expire or measure it never touch its bytes. See <see cref="ChunkRow"/>.
 /// </summary>
 /// <param name="version">The log index of the entry that wrote the metadata, or 0 for a new string.</param>

@@ -204,7 +204,7 @@ internal struct EntryBuilder
         foreach (var position in order)
         {
             block.Add(keys[position].Row);
-            writesLargeString |= keys[position].Row.Type == DataType.ChunkedString;
+            writesLargeString |= keys[position].Row.Type.IsChunked;
         }
 
         var created = collections.PackWrites(block);

@@ -48,6 +48,10 @@ public static class KeyOperations
         return result;
     }
 
+    /// <summary>Reads a key that must either be missing or hold a string, and has all of its bytes.</summary>
+    /// <exception cref="WrongTypeException">The key holds a different type.</exception>
+    public static ReadResult ReadString(this Transaction txn, ReadOnlySpan<byte> key) => txn.Read(key, DataType.String);
+
     /// <summary>Returns the whole string that a key's row holds, and counts it toward the read limit.</summary>
     /// <returns>Null if the key is missing or holds another type.</returns>
     public static ReadOnlyMemory<byte>? GetString(this Transaction txn, in ReadResult row)
@@ -57,7 +61,7 @@ public static class KeyOperations
             return null;
         }
 
-        if (row.Type == DataType.ChunkedString)
+        if (row.Type.IsChunked)
         {
             var chunked = ChunkedString.Open(txn, row);
             return chunked.Read(0, chunked.Metadata.StringBytes);
@@ -184,7 +188,7 @@ public static class KeyOperations
         }
 
         txn.Notify(KeyspaceEventFlags.Overwritten, "overwritten", key);
-        if (old.IsString ? newType is not (DataType.String or DataType.ChunkedString) : newType != old.Type)
+        if (old.IsString ? !newType.IsString : newType != old.Type)
         {
             txn.Notify(KeyspaceEventFlags.TypeChanged, "type_changed", key);
         }
@@ -202,12 +206,12 @@ public static class KeyOperations
             txn.NotifyIfExpired(key, current);
         }
 
-        if (current.Type == DataType.String || current.Value is not { } value)
+        if (current.Type.IsInline || current.Value is not { } value)
         {
             return;
         }
 
-        if (current.Type == DataType.ChunkedString)
+        if (current.Type.IsChunked)
         {
             ChunkedString.Open(txn, current).DeleteRows();
             return;
@@ -324,7 +328,7 @@ public static class KeyOperations
     private static void NotifyIfExpired(this Transaction txn, ReadOnlySpan<byte> keySpan, in ReadResult row)
     {
         var hasExpired = row.AsOf(txn.StartTimeMs).Value is null;
-        if (row.Value is null || !(hasExpired || (row.Type == DataType.Hash && txn.HasOnlyExpiredFields(row))))
+        if (row.Value is null || !(hasExpired || (row.Type.HasFieldExpiry && txn.HasOnlyExpiredFields(row))))
         {
             return;
         }

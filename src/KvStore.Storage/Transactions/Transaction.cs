@@ -335,7 +335,7 @@ public sealed class Transaction(KeySource source)
         var storedKey = ToStoredKey(key);
         var isOwnWrite = TryReadOwnWrite(storedKey, out var row);
         var result = (isOwnWrite ? row : ReadFromSource(storedKey)).AsOf(StartTimeMs);
-        if (result.Type == DataType.Hash && this.HasOnlyExpiredFields(result))
+        if (result.Type.HasFieldExpiry && this.HasOnlyExpiredFields(result))
         {
             result = new ReadResult(null, result.Position);
         }

@@ -18,11 +18,11 @@ public static class CollectionElements
             return [];
         }
 
-        return value.Type switch
+        return value.Kind switch
         {
-            DataType.List => new RedisList(Open()).Scan(skip, limit, isReverse).Select(row => row.Value),
-            DataType.Set => new RedisSet(Open()).Scan(skip, limit, isReverse),
-            DataType.SortedSet =>
+            ListKind => new RedisList(Open()).Scan(skip, limit, isReverse).Select(row => row.Value),
+            SetKind => new RedisSet(Open()).Scan(skip, limit, isReverse),
+            SortedSetKind =>
                 new RedisSortedSet(Open()).ScanByRank(skip, limit, isReverse).Select(scored => scored.Member),
             _ => throw new WrongTypeException(),
         };

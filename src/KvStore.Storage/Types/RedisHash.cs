@@ -19,11 +19,11 @@ public sealed class RedisHash(StoredCollection collection) : RedisCollection(col
 
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisHash? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
-        StoredCollection.Find(txn, key, DataType.Hash) is { } collection ? new RedisHash(collection) : null;
+        StoredCollection.Find(txn, key, ValueKind.Hash) is { } collection ? new RedisHash(collection) : null;
 
     /// <inheritdoc cref="StoredCollection.FindOrCreate"/>
     public static RedisHash FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
-        new(StoredCollection.FindOrCreate(txn, key, DataType.Hash));
+        new(StoredCollection.FindOrCreate(txn, key, ValueKind.Hash));
 
     /// <summary>
     /// Enumerates the fields that have not expired. A small hash has Redis's order: fields with a TTL by their expiry,

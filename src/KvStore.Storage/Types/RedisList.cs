@@ -21,11 +21,11 @@ public sealed class RedisList(StoredCollection collection) : RedisCollection(col
 
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisList? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
-        StoredCollection.Find(txn, key, DataType.List) is { } collection ? new RedisList(collection) : null;
+        StoredCollection.Find(txn, key, ValueKind.List) is { } collection ? new RedisList(collection) : null;
 
     /// <inheritdoc cref="StoredCollection.FindOrCreate"/>
     public static RedisList FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
-        new(StoredCollection.FindOrCreate(txn, key, DataType.List));
+        new(StoredCollection.FindOrCreate(txn, key, ValueKind.List));
 
     /// <summary>Returns the element at a valid index.</summary>
     public ReadOnlyMemory<byte> Get(long index) => Collection.Get(EncodePosition(GetPosition(index))) ?? default;

@@ -28,11 +28,11 @@ public sealed class RedisSet(StoredCollection collection) : RedisCollection(coll
 
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisSet? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
-        StoredCollection.Find(txn, key, DataType.Set) is { } collection ? new RedisSet(collection) : null;
+        StoredCollection.Find(txn, key, ValueKind.Set) is { } collection ? new RedisSet(collection) : null;
 
     /// <inheritdoc cref="StoredCollection.FindOrCreate"/>
     public static RedisSet FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
-        new(StoredCollection.FindOrCreate(txn, key, DataType.Set));
+        new(StoredCollection.FindOrCreate(txn, key, ValueKind.Set));
 
     /// <summary>Extracts the member from a row with the <see cref="MemberPrefix"/>.</summary>
     public static ReadOnlyMemory<byte> GetMember(Row row) => row.Key[1..];

@@ -32,11 +32,11 @@ public sealed class RedisSortedSet(StoredCollection collection) : RedisCollectio
 
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisSortedSet? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
-        StoredCollection.Find(txn, key, DataType.SortedSet) is { } collection ? new RedisSortedSet(collection) : null;
+        StoredCollection.Find(txn, key, ValueKind.SortedSet) is { } collection ? new RedisSortedSet(collection) : null;
 
     /// <inheritdoc cref="StoredCollection.FindOrCreate"/>
     public static RedisSortedSet FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
-        new(StoredCollection.FindOrCreate(txn, key, DataType.SortedSet));
+        new(StoredCollection.FindOrCreate(txn, key, ValueKind.SortedSet));
 
     /// <summary>Returns whether Redis would keep these members in a listpack.</summary>
     public bool FitsListpack() => Count <= InsertionOrder.MaxSetMembers

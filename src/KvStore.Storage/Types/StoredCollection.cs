@@ -13,7 +13,7 @@ namespace KvStore.Storage;
 public sealed class StoredCollection(
     Transaction txn,
     ReadOnlyMemory<byte> key,
-    DataType type,
+    ValueKind kind,
     CollectionMetadata metadata,
     long expiresAtMs,
     long version) : IModifiedCollection
@@ -45,25 +45,25 @@ public sealed class StoredCollection(
     /// <summary>Opens the collection under a key.</summary>
     /// <returns>Null if the key does not exist.</returns>
     /// <exception cref="WrongTypeException">The key holds a different type.</exception>
-    public static StoredCollection? Find(Transaction txn, ReadOnlyMemory<byte> key, DataType type)
+    public static StoredCollection? Find(Transaction txn, ReadOnlyMemory<byte> key, ValueKind kind)
     {
-        var row = txn.Read(key.Span, type);
+        var row = txn.Read(key.Span, kind.Code);
         return row.Value is null ? null : Open(txn, key, row);
     }
 
     /// <summary>Opens the collection that a key has been found to hold.</summary>
     public static StoredCollection Open(Transaction txn, ReadOnlyMemory<byte> key, in ReadResult row) =>
-        new(txn, key, row.Type, txn.DecodeMetadata(row.Value!.Value.Span), row.ExpiresAtMs, row.Position.Index);
+        new(txn, key, row.Kind, txn.DecodeMetadata(row.Value!.Value.Span), row.ExpiresAtMs, row.Position.Index);
 
     /// <summary>Opens the collection under a key, or an empty one that is stored once it is modified.</summary>
     /// <exception cref="WrongTypeException">The key holds a different type.</exception>
-    internal static StoredCollection FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key, DataType type) =>
-        Find(txn, key, type) ?? Create(txn, key, type);
+    internal static StoredCollection FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key, ValueKind kind) =>
+        Find(txn, key, kind) ?? Create(txn, key, kind);
 
     /// <summary>Creates an empty collection that replaces the key's current value when it is saved.</summary>
     /// <param name="expiresAtMs">The key's expiry in cluster time, or 0 for no TTL.</param>
     public static StoredCollection Create(
-        Transaction txn, ReadOnlyMemory<byte> key, DataType type, long expiresAtMs = 0)
+        Transaction txn, ReadOnlyMemory<byte> key, ValueKind kind, long expiresAtMs = 0)
     {
         var metadata = new CollectionMetadata { Id = txn.CreateCollectionId() };
         if (txn.Source.SupportsEviction)
@@ -71,7 +71,7 @@ public sealed class StoredCollection(
             metadata.ElementBytes = 0;
         }
 
-        return new StoredCollection(txn, key, type, metadata, expiresAtMs, version: 0) { ReplacesKey = true };
+        return new StoredCollection(txn, key, kind, metadata, expiresAtMs, version: 0) { ReplacesKey = true };
     }
 
     /// <summary>
@@ -82,9 +82,9 @@ public sealed class StoredCollection(
     /// <param name="fill">Adds the elements. It must not read the key.</param>
     /// <returns>The number of elements.</returns>
     public static long Store(
-        Transaction txn, ReadOnlyMemory<byte> key, DataType type, string eventName, Action<StoredCollection> fill)
+        Transaction txn, ReadOnlyMemory<byte> key, ValueKind kind, string eventName, Action<StoredCollection> fill)
     {
-        var collection = Create(txn, key, type);
+        var collection = Create(txn, key, kind);
         fill(collection);
         if (collection.Count == 0)
         {
@@ -92,7 +92,7 @@ public sealed class StoredCollection(
             return 0;
         }
 
-        txn.NotifyOverwriting(key, type);
+        txn.NotifyOverwriting(key, kind.Code);
         collection.Notify(eventName);
         return collection.Count;
     }
@@ -102,7 +102,7 @@ public sealed class StoredCollection(
     /// <returns>The value of the copy, to be stored with <see cref="KeyOperations.PutExisting"/>.</returns>
     public static ReadResult Copy(Transaction txn, ReadOnlyMemory<byte> key, ReadResult value)
     {
-        if (value.Type == DataType.String)
+        if (value.Type.IsInline)
         {
             return value;
         }
@@ -121,7 +121,7 @@ public sealed class StoredCollection(
     /// <param name="row">The current value of <paramref name="key"/>.</param>
     public static ReadResult WithSize(Transaction txn, ReadOnlyMemory<byte> key, in ReadResult row)
     {
-        if (row.Type == DataType.String
+        if (row.Type.IsInline
             || !txn.Source.SupportsEviction
             || CollectionMetadata.ReadElementBytes(row.Value!.Value.Span) != 0)
         {
@@ -213,12 +213,7 @@ public sealed class StoredCollection(
     public long EstimateElementBytes()
     {
         var sizes = Rows.ScanUncharged(KeyRange.All, limit: Math.Min(Count, SampledElements))
-            .Select(row => KeySize.OverheadBytes + type switch
-            {
-                DataType.Hash => (long)row.Key.Length + row.Value.Length,
-                DataType.Set or DataType.SortedSet => 2 * RedisSet.GetMember(row).Length,
-                _ => row.Value.Length,
-            })
+            .Select(row => KeySize.OverheadBytes + kind.MeasureElement(row))
             .Order()
             .ToList();
 
@@ -260,21 +255,13 @@ public sealed class StoredCollection(
         }
 
         Save();
-        var eventClass = type switch
-        {
-            DataType.Hash => KeyspaceEventFlags.Hash,
-            DataType.List => KeyspaceEventFlags.List,
-            DataType.Set => KeyspaceEventFlags.Set,
-            DataType.SortedSet => KeyspaceEventFlags.SortedSet,
-            _ => KeyspaceEventFlags.Stream,
-        };
         foreach (var name in names)
         {
-            txn.Notify(eventClass, name, key, _changedFields);
+            txn.Notify(kind.EventClass, name, key, _changedFields);
         }
 
         _changedFields = null;
-        if (Count == 0 && type != DataType.Stream)
+        if (Count == 0 && !kind.MayBeEmpty)
         {
             txn.Notify(KeyspaceEventFlags.Generic, "del", key);
         }
@@ -296,7 +283,7 @@ public sealed class StoredCollection(
 
     /// <summary>
     /// Writes the metadata row if the collection was modified. As in Redis, an empty collection is deleted instead,
-    /// unless it is a stream. Call this directly only if the command itself reads the key again.
+    /// unless its kind may be empty. Call this directly only if the command itself reads the key again.
     /// </summary>
     public void Save()
     {
@@ -312,14 +299,14 @@ public sealed class StoredCollection(
             txn.DeleteElements(key.Span);
         }
 
-        if (Count > 0 || type == DataType.Stream)
+        if (Count > 0 || kind.MayBeEmpty)
         {
             if ((!metadata.HasElementBytes || metadata.IsEstimateOutdated || Count == 0) && txn.Source.SupportsEviction)
             {
                 EstimateSize();
             }
 
-            txn.PutRow(key, metadata.Encode(), type, expiresAtMs, version);
+            txn.PutRow(key, metadata.Encode(), kind.Code, expiresAtMs, version);
         }
         else
         {
@@ -330,8 +317,8 @@ public sealed class StoredCollection(
     // A new sample never raises an estimate, because one that is too high would evict other keys.
     private void EstimateSize()
     {
-        var isExact = Count <= SampledElements || type == DataType.ChunkedString;
-        var bytes = type == DataType.ChunkedString ? metadata.StringBytes : EstimateElementBytes();
+        var isExact = Count <= SampledElements || kind is StringKind;
+        var bytes = kind is StringKind ? metadata.StringBytes : EstimateElementBytes();
         metadata.ElementBytes = isExact || !metadata.HasElementBytes ? bytes : Math.Min(bytes, metadata.ElementBytes);
         metadata.EstimatedCount = isExact ? 0 : Count;
     }

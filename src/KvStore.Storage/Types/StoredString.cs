@@ -24,7 +24,7 @@ public sealed class StoredString
         _key = key;
         Exists = row.Value is not null;
         ExpiresAtMs = row.ExpiresAtMs;
-        if (row.Type == DataType.ChunkedString)
+        if (row.Type.IsChunked)
         {
             _chunked = ChunkedString.Open(txn, row);
             Length = _chunked.Metadata.StringBytes;

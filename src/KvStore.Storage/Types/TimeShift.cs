@@ -19,11 +19,11 @@ public sealed class TimeShift(long shiftMs)
         foreach (var key in shifted.Keys.Where(key => !key.IsDeleted))
         {
             key.ExpiresAtMs = Shift(key.ExpiresAtMs);
-            if (key.Type == DataType.Hash)
+            if (key.Type == ValueKind.Hash.Code)
             {
                 ShiftHash(key);
             }
-            else if (key.Type == DataType.Stream)
+            else if (key.Type == ValueKind.Stream.Code)
             {
                 ShiftStream(key);
             }

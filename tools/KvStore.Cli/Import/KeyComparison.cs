@@ -1,6 +1,5 @@
 using KvStore.Rdb;
 using KvStore.Resp;
-using KvStore.Storage;
 
 namespace KvStore.Cli.Import;
 
@@ -55,11 +54,8 @@ internal static class KeyComparison
         // DUMP fails for a value that is too large for one reply. Only its length can be compared then.
         if (dump.Kind == ReplyKind.Error)
         {
-            var length = target.Send(RespClient.Command(GetLengthCommand(value.Type), key.Name))[0];
-            var expectedLength = value.Type == DataType.String
-                ? value.Elements[0].Name.Length
-                : value.Stream?.Entries.Count ?? value.Elements.Count;
-            return length.Kind == ReplyKind.Integer && length.Number == expectedLength;
+            var length = target.Send(RespClient.Command(value.Form.LengthCommand, key.Name))[0];
+            return length.Kind == ReplyKind.Integer && length.Number == value.Form.GetLength(value);
         }
 
         if (KeyReader.ParseKey(key.Name, replies)?.Value is not { } copy)
@@ -82,20 +78,10 @@ internal static class KeyComparison
     private static bool HasExpiry(RdbKey key, long expiresAtMs) =>
         Math.Abs(key.ExpiresAtMs - expiresAtMs) < ExpiryToleranceMs;
 
-    private static string GetLengthCommand(DataType type) => type switch
-    {
-        DataType.List => "LLEN",
-        DataType.Set => "SCARD",
-        DataType.SortedSet => "ZCARD",
-        DataType.Hash => "HLEN",
-        DataType.Stream => "XLEN",
-        _ => "STRLEN",
-    };
-
     /// <summary>Normalizes the value in place and serializes it, so that equal values produce equal bytes.</summary>
     private static byte[] SerializeCanonically(RdbValue value)
     {
-        if (value.Type is DataType.Hash or DataType.Set or DataType.SortedSet)
+        if (!value.Form.IsOrdered)
         {
             value.Elements.Sort(static (a, b) => a.Name.Span.SequenceCompareTo(b.Name.Span));
         }

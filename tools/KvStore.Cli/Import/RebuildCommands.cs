@@ -34,17 +34,12 @@ internal static class RebuildCommands
 
     private static IEnumerable<ReadOnlyMemory<byte>[]> CreateForElements(ReadOnlyMemory<byte> key, RdbValue value)
     {
-        var command = Encode(GetAddCommand(value.Type));
+        var command = Encode(value.Form.AddCommand);
         var arguments = new List<ReadOnlyMemory<byte>>();
         var bytes = 0L;
         foreach (var element in value.Elements)
         {
-            arguments.AddRange(value.Type switch
-            {
-                DataType.Hash => [element.Name, element.Value],
-                DataType.SortedSet => [Encode(Score.Format(element.Score)), element.Name],
-                _ => [element.Name],
-            });
+            arguments.AddRange(value.Form.GetAddArguments(element));
             bytes += element.Name.Length + element.Value.Length;
             if (arguments.Count >= MaxArguments || bytes > MaxBytes)
             {
@@ -64,15 +59,6 @@ internal static class RebuildCommands
             yield return Command("HPEXPIREAT", key, field.ExpiresAtMs, "FIELDS", 1, field.Name);
         }
     }
-
-    private static string GetAddCommand(DataType type) => type switch
-    {
-        DataType.List => "RPUSH",
-        DataType.Set => "SADD",
-        DataType.SortedSet => "ZADD",
-        DataType.Hash => "HSET",
-        _ => "SET",
-    };
 
     private static IEnumerable<ReadOnlyMemory<byte>[]> CreateForStream(ReadOnlyMemory<byte> key, RdbStream stream)
     {

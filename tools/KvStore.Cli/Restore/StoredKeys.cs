@@ -21,7 +21,7 @@ internal sealed class StoredKeys(NodeStore store, int? database, byte[] pattern)
         {
             txn.Begin(clock.ToClusterMs(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()));
             txn.Select(number);
-            if (RdbConverter.Dump(txn, row.Key) is { } value)
+            if (RdbForm.Dump(txn, row.Key) is { } value)
             {
                 var expiresAtMs = clock.ToUnixMs(row.ExpiresAtMs);
                 yield return RdbKey.FromValue(row.Key, value, expiresAtMs) with { Database = number };

@@ -47,7 +47,7 @@ internal static class MovedRows
 
     /// <summary>Returns the IDs under which a key has rows: none, its elements, and perhaps its expiry index.</summary>
     public static ByteString[] GetCollectionIds(in StateRow row) =>
-        row.IsDeleted || row.Type == DataType.String ? [] : GetIds(CollectionMetadata.Parser.ParseFrom(row.Value.Span));
+        row.IsDeleted || row.Type.IsInline ? [] : GetIds(CollectionMetadata.Parser.ParseFrom(row.Value.Span));
 
     /// <inheritdoc cref="GetCollectionIds"/>
     public static ByteString[] GetIds(CollectionMetadata metadata) =>

@@ -61,7 +61,7 @@ public static class SlotOperations
         {
             txn.Select(key.Database);
             var value =
-                key.IsDeleted || key.Type == DataType.String ? key.Value.Memory : txn.PutElements(key, keptIds);
+                key.IsDeleted || key.Type.IsInline ? key.Value.Memory : txn.PutElements(key, keptIds);
             if (key.IsNew && !isRepeated)
             {
                 var storedKey = StoredKey.Encode(txn.Namespace, key.Key.Memory);
@@ -81,7 +81,7 @@ public static class SlotOperations
         }
 
         // This comes last, because a collection may have been renamed.
-        foreach (var row in replaced.Where(row => row is { Value: not null, Type: not DataType.String }))
+        foreach (var row in replaced.Where(row => row is { Value: not null, Type.IsInline: false }))
         {
             var metadata = CollectionMetadata.Parser.ParseFrom(row.Value!.Value.Span);
             foreach (var id in MovedRows.GetIds(metadata).Where(id => !keptIds.Contains(id)))

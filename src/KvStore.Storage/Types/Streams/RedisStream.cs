@@ -60,11 +60,11 @@ public sealed class RedisStream(StoredCollection collection) : RedisCollection(c
 
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisStream? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
-        StoredCollection.Find(txn, key, DataType.Stream) is { } collection ? new RedisStream(collection) : null;
+        StoredCollection.Find(txn, key, ValueKind.Stream) is { } collection ? new RedisStream(collection) : null;
 
     /// <inheritdoc cref="StoredCollection.FindOrCreate"/>
     public static RedisStream FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
-        new(StoredCollection.FindOrCreate(txn, key, DataType.Stream));
+        new(StoredCollection.FindOrCreate(txn, key, ValueKind.Stream));
 
     /// <summary>Returns whether a number of entries with the same encoded size fit into one node.</summary>
     public static bool FitInOneNode(long count, int entryBytes) =>

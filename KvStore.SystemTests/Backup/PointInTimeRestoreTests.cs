@@ -16,6 +16,7 @@ public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLi
         SET @large {new string('x', 3_000_000)}tail → +OK
         SETBIT @bits 4000000 1 → :0
         HSET @hash a 1 b 2 → :2
+        JSON.SET @json $ [1,2.5] → +OK
         HEXPIREAT @hash 32000000000 FIELDS 1 a → *1 :1
         RPUSH @list a b c → :3
         SADD @set {string.Join(' ', Enumerable.Range(0, 3_000))} → :3000
@@ -37,6 +38,7 @@ public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLi
         BITPOS @bits 1 → :4000000
         HGETALL @hash → *4 $1 a $1 1 $1 b $1 2
         HEXPIRETIME @hash FIELDS 2 a b → *2 :32000000000 :-1
+        JSON.GET @json → $7 [1,2.5]
         LRANGE @list 0 -1 → *3 $1 a $1 b $1 c
         SCARD @set → :3000
         ZRANGE @scores 0 -1 WITHSCORES → *4 $1 a $3 1.5 $1 b $1 2

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using KvStore.Commands;
 using KvStore.Node.Redis;
 using KvStore.Resp;
 using KvStore.Tests.Redis;
@@ -87,7 +88,8 @@ public sealed class ReplyTableTests
             "sentinel", "post", "host:", "traceparent", "export", "lmovem", "blmovem", "sunioncard", "sdiffcard",
             "delifeq", "commandlog", "client capa",
         ];
-        var commands = BuiltInCommands.Table.All.Where(command => !notInRedis.Contains(command.Name))
+        var commands = BuiltInCommands.Table.All
+            .Where(command => !notInRedis.Contains(command.Name) && !command.Categories.HasFlag(AclCategories.Json))
             .SelectMany(command =>
                 command.Subcommands is []
                     ? [command.Name]
@@ -96,7 +98,9 @@ public sealed class ReplyTableTests
         string[] rules =
         [
             "%R~1 &1 +@all", "%W~1 &1 +@all", "~2 &2 +@all",
-            .. CommandRule.AllCategories.Select(category => $"~* &* +@{CommandRule.GetCategoryName(category)}"),
+            .. CommandRule.AllCategories
+                .Except([AclCategories.Json]) // The packaged Redis has no modules.
+                .Select(category => $"~* &* +@{CommandRule.GetCategoryName(category)}"),
             "~* &* +get +config|get -@read +client",
         ];
         await using var server = await RedisServer.StartAsync(Prerequisites.RedisServer);

@@ -46,7 +46,7 @@ public sealed partial class DependencyTests
             Execution ExactlyOnce/Receipts Integrity Telemetry Configuration Runtime
             """,
         ["src/KvStore.Storage"] = "Types Transactions . Snapshots State Cache Log Rows Trees Engine/RocksDb Engine",
-        ["src/KvStore.Commands"] = ". Collections Strings Keys Streams Metadata",
+        ["src/KvStore.Commands"] = ". Collections Json Strings Keys Streams Metadata",
         ["src/KvStore.Scripting"] = ". Libraries Compiler Runtime",
         ["src/KvStore.Backup"] = ". Targets",
         ["src/KvStore.Client"] = "Cluster . Api Configuration",

@@ -31,6 +31,7 @@ internal sealed class RestoreTarget : FuzzTarget
         [ValueKind.Hash] = ("hash", "HLEN"),
         [ValueKind.SortedSet] = ("zset", "ZCARD"),
         [ValueKind.Stream] = ("stream", "XLEN"),
+        [ValueKind.Json] = ("json", "EXISTS"),
     };
 
     protected override Task<bool> RunAsync(Random random)

@@ -289,7 +289,8 @@ internal sealed class CommandHarness : IDisposable
         static long MeasureElement(DataType type, StateRow row) => (type, ElementRow.GetElement(row.Key)) switch
         {
             (DataType.Hash, var name) => KeySize.OverheadBytes + name.Length + row.Value.Length,
-            (DataType.List, _) or (DataType.Stream, { Span: [0, ..] }) => KeySize.OverheadBytes + row.Value.Length,
+            (DataType.List or DataType.Json, _) or (DataType.Stream, { Span: [0, ..] }) =>
+                KeySize.OverheadBytes + row.Value.Length,
             (_, { Span: [0, .. var member] }) => KeySize.OverheadBytes + (2 * member.Length),
             _ => 0,
         };

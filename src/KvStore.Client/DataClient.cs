@@ -21,8 +21,7 @@ public sealed class DataClient(NodeClient nodes, int database)
         return nodes.SendAsync<KeyPage>(request, ReadTimeout, cancellationToken);
     }
 
-    /// <summary>Summarizes the keys from a <see cref="SizePage.NextBase64"/>, or else from the first.</summary>
-    /// <param name="limit">How many of the largest to list.</param>
+    /// <summary>Summarizes the keys from a <see cref="SizePage.NextBase64"/>, and lists the largest few.</summary>
     public Task<SizePage> MeasureAsync(Uri node, byte[]? start, int limit, CancellationToken cancellationToken)
     {
         var path = $"/admin/data/sizes?db={database}&limit={limit}";

@@ -40,5 +40,9 @@ public static class DataCommands
         .. PendingEntryCommands.All,
         .. StreamCommands.All,
         .. StreamInfoCommand.All,
+        .. JsonArrayCommands.All,
+        .. JsonReadCommands.All,
+        .. JsonScalarCommands.All,
+        .. JsonWriteCommands.All,
     ];
 }

@@ -31,6 +31,9 @@ public static class FormatVersions
     /// <summary>The first format whose nodes can follow a log that has skipped indexes after a restore.</summary>
     public const int IndexGaps = 11;
 
+    /// <summary>The first format in which a key can hold a JSON document.</summary>
+    public const int Json = 11;
+
     /// <summary>The latest format that this release can read.</summary>
     public const int Latest = 11;
 }

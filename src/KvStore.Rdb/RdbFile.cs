@@ -67,7 +67,7 @@ public sealed class RdbFile(RdbReader input)
                     input.ReadLength();
                     break;
                 case RdbOpcode.ModuleAux:
-                    Omitted.Add($"what the module type {RdbModule.Skip(input)} keeps outside keys, such as indexes");
+                    Omitted.Add($"what the module type {RdbModule.Read(input)} keeps outside keys, such as indexes");
                     break;
                 case RdbOpcode.ValkeyUpdate when isValkey:
                     throw new RdbException(

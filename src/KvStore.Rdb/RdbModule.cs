@@ -1,6 +1,6 @@
 namespace KvStore.Rdb;
 
-/// <summary>Skips data written by Redis modules. Its meaning is opaque, but each item is tagged with a type.</summary>
+/// <summary>The data of Redis modules. Only a module knows its meaning, but each item is tagged with a type.</summary>
 internal static class RdbModule
 {
     // A module type's 64-bit ID is its name (nine characters of six bits each) followed by a 10-bit version.
@@ -18,12 +18,23 @@ internal static class RdbModule
     private const ulong StringOpcode = 5;
 
     /// <summary>Consumes a module's value or auxiliary data.</summary>
-    /// <returns>The name of the module type.</returns>
-    public static string Skip(RdbReader input)
+    /// <returns>The name and the version of the module type, and the first string, if there is one.</returns>
+    public static (string Name, int Version, ReadOnlyMemory<byte> Content) Read(RdbReader input)
     {
         var typeId = input.ReadLength();
-        SkipItems(input);
-        return DecodeName(typeId >> VersionBits, NameLength, NameAlphabet);
+        var version = (int)(typeId % (1 << VersionBits));
+        return (DecodeName(typeId >> VersionBits, NameLength, NameAlphabet), version, ReadItems(input));
+    }
+
+    /// <summary>Writes a module's value that is one string.</summary>
+    public static void Write(RdbWriter output, string name, int version, ReadOnlySpan<byte> content)
+    {
+        var nameBits = name.Aggregate(
+            0UL, (bits, next) => (bits << BitsPerCharacter) + (uint)NameAlphabet.IndexOf(next));
+        output.WriteLength((nameBits << VersionBits) + (uint)version);
+        output.WriteLength(StringOpcode);
+        output.WriteString(content);
+        output.WriteLength(EndOpcode);
     }
 
     /// <summary>Consumes the metadata that modules have attached to a key, after its opcode.</summary>
@@ -35,7 +46,7 @@ internal static class RdbModule
     private static (string Name, bool IsOptional) SkipMetadataClass(RdbReader input)
     {
         var classId = (uint)input.ReadInteger(sizeof(int));
-        SkipItems(input);
+        ReadItems(input);
         return (DecodeName(classId >> 8, length: 4, MetadataAlphabet), IsOptional: (classId & 1) != 0);
     }
 
@@ -43,8 +54,10 @@ internal static class RdbModule
         Enumerable.Range(1, length)
             .Select(i => alphabet[(int)(bits >> ((length - i) * BitsPerCharacter)) & (alphabet.Length - 1)]));
 
-    private static void SkipItems(RdbReader input)
+    // Returns the first string.
+    private static ReadOnlyMemory<byte> ReadItems(RdbReader input)
     {
+        ReadOnlyMemory<byte>? first = null;
         for (var opcode = input.ReadLength(); opcode != EndOpcode; opcode = input.ReadLength())
         {
             switch (opcode)
@@ -59,11 +72,14 @@ internal static class RdbModule
                     input.Read(sizeof(double));
                     break;
                 case StringOpcode:
-                    input.ReadString();
+                    var text = input.ReadString();
+                    first ??= text;
                     break;
                 default:
                     throw new RdbException();
             }
         }
+
+        return first.GetValueOrDefault();
     }
 }

@@ -69,7 +69,7 @@ public static class RdbPayload
         {
             _ when source.Features != RdbFeatures.None => format.Version,
             RdbType.Stream2 => format.Version,
-            RdbType.Stream => StreamVersion,
+            RdbType.Stream or RdbType.Module => StreamVersion,
             _ => BaseVersion,
         };
         return Wrap(type, output.Buffered, version);

@@ -70,6 +70,8 @@ public sealed record RdbValue(ValueKind Kind, List<RdbElement> Elements, RdbStre
         RdbType.Stream4 => ReadStream(input, version: 4),
         RdbType.Stream5 => ReadStream(input, version: 5),
 
+        RdbType.Module => JsonForm.Read(input),
+
         _ => throw new UnsupportedRdbTypeException(UnsupportedValues.Skip(type, input)),
     };
 

@@ -10,8 +10,6 @@ internal static class UnsupportedValues
     {
         switch (type)
         {
-            case RdbType.Module:
-                return $"module type {RdbModule.Skip(input)}";
             case RdbType.Array:
                 SkipArray(input);
                 return "array";

@@ -103,6 +103,12 @@ public readonly record struct Reply(
     /// <summary>Creates a verbatim string of human-readable text. RESP2 sends it as a bulk string.</summary>
     public static Reply Verbatim(string text) => new(ReplyKind.Verbatim, Text: Encoding.UTF8.GetBytes(text));
 
+    /// <summary>Creates a reply whose shape in RESP3 does not follow from that in RESP2.</summary>
+    public static Reply ByProtocol(Reply resp2, Reply resp3) => new(ReplyKind.ByProtocol, Items: [resp2, resp3]);
+
+    /// <summary>Chooses the item of a <see cref="ReplyKind.ByProtocol"/>. Other replies are unchanged.</summary>
+    public Reply For(bool isResp3) => Kind == ReplyKind.ByProtocol ? _items![isResp3 ? 1 : 0] : this;
+
     /// <summary>Converts an array to another aggregate kind. Other replies, such as errors, are unchanged.</summary>
     public Reply As(ReplyKind kind) => Kind == ReplyKind.Array ? this with { Kind = kind } : this;
 

@@ -62,4 +62,7 @@ public enum ReplyKind : byte
 
     /// <summary>A whole reply whose text is already in the client's protocol, and is sent as it is.</summary>
     Serialized = 5,
+
+    /// <summary>Two items, of which the first is sent in RESP2 and the second in RESP3.</summary>
+    ByProtocol = 6,
 }

@@ -65,6 +65,12 @@ public ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
             return;
         }
 
+        if (reply.Kind == ReplyKind.ByProtocol)
+        {
+            Write(reply.For(isResp3));
+            return;
+        }
+
         var isLarge = reply.HasEncodedItems && reply.Text.Length > MaxCopiedBytes;
         Reserve(MaxFramingBytes + (isLarge ? 0 : reply.Text.Length));
         _written += WriteWithoutItems(_buffer[_written..], reply);

@@ -56,6 +56,9 @@ internal static class CommandCatalog
                 "XADD @stream MAXLEN # * event $",
                 "XADD @stream MAXLEN # * event $; XREADGROUP GROUP workers worker COUNT 1 NOACK STREAMS @stream >",
             ]),
+        new("json", LoadDocument,
+            ["JSON.GET @json", "JSON.GET @json $.last"],
+            ["JSON.SET @saved . {}", "JSON.NUMINCRBY @json $.last 1"]),
         new("hyperloglog", Batches("PFADD", "visitors", 1, (request, name) => name(request)),
             ["PFCOUNT @visitors"],
             ["PFADD @visitors new:+", "PFMERGE @union @visitors"]),
@@ -102,7 +105,7 @@ internal static class CommandCatalog
     private static string Describe(string template) =>
         string.Join(" + ", template.Split("; ").Select(command => command.Split(' ')[0]))
         + (template.Contains("cjson", StringComparison.Ordinal) ? " with cjson"
-            : template is "GET @text" or "SET @copy $$" ? " of a whole value"
+            : template is "GET @text" or "SET @copy $$" or "JSON.GET @json" ? " of a whole value"
             : "");
 
     private static Func<InputSize, DataSet> Batches(string command, string? key, int arity, ElementWriter write) =>
@@ -129,6 +132,8 @@ internal static class CommandCatalog
         Batches("MSET", key: null, 2, (request, name) => name(request).RandomValue(ElementBytes))(size);
 
     private static DataSet LoadText(InputSize size) => Once("SET @text $$", size);
+
+    private static DataSet LoadDocument(InputSize size) => Once("JSON.SET @json . {}", size);
 
     private static DataSet LoadLibrary(InputSize size) => new(1, (request, _) => request
         .WriteCommand("FUNCTION", 3).Text("LOAD").Text("REPLACE")

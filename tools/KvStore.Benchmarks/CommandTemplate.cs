@@ -16,6 +16,7 @@ internal sealed record InputSize(string Name, int Elements, int TextBytes);
 /// <item><term><c>%</c></term><description>A random offset in the long string.</description></item>
 /// <item><term><c>?,?</c></term><description>A random longitude and latitude.</description></item>
 /// <item><term><c>$</c>, <c>$$</c></term><description>A random element; a random long string.</description></item>
+/// <item><term><c>{}</c></term><description>A JSON object of 1 kB, or as long as the long string.</description></item>
 /// </list>
 /// In any other argument, an underscore stands for a space.
 /// </remarks>
@@ -55,7 +56,7 @@ internal static class CommandTemplate
         Action<RequestWriter, int> CompileArgument(string word)
         {
             var name = $"{word.Trim('@', '?', '+', ':')}:{size.Name}";
-            var text = word.Replace('_', ' ');
+            var text = word == "{}" ? CreateDocument(size.TextBytes) : word.Replace('_', ' ');
             return word switch
             {
                 "?" => (request, _) => request.Number(request.Random.Next(size.Elements)),
@@ -70,6 +71,15 @@ internal static class CommandTemplate
                 _ => (request, _) => request.Text(text),
             };
         }
+    }
+
+    /// <summary>Returns a JSON object of about a length, but at least 1 kB, whose last member is <c>last</c>.</summary>
+    public static string CreateDocument(int bytes)
+    {
+        const int MemberBytes = 50;
+        var members = Enumerable.Range(0, Math.Max(bytes, 1_000) / MemberBytes)
+            .Select(i => $"\"item{i:D6}\":{{\"name\":\"Item {i:D6}\",\"price\":{(i % 90) + 10}.5}}");
+        return $"{{{string.Join(',', members)},\"last\":0}}";
     }
 
     /// <summary>Adds a random longitude and latitude.</summary>

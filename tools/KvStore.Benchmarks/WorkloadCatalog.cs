@@ -73,6 +73,7 @@ internal static class WorkloadCatalog
             Read("mget", "MGET of 10", strings, MultiGet) with { Target = 0.9 },
             .. CreateCollectionReads(),
             .. CreateUpdates(),
+            .. CreateDocumentWorkloads(),
             new("set-pipeline", "SET, pipelines of 16", request => Set(request, keys))
             {
                 Data = strings,
@@ -165,6 +166,37 @@ internal static class WorkloadCatalog
             request.WriteCommand("BITFIELD", 5)
                 .Text("bitmap").Text("INCRBY").Text("u8").Number(8 * request.Random.Next(BitmapBytes)).Number(1)),
     ];
+
+    // Redis is often packaged without JSON, so these come with the same work on strings and hashes.
+    private static Workload[] CreateDocumentWorkloads()
+    {
+        var small = CommandTemplate.CreateDocument(bytes: 1_000);
+        var large = CommandTemplate.CreateDocument(bytes: 1 << 20);
+        var texts = new DataSet(Hashes, (request, key) => request.WriteCommand("SET", 2).Name("text", key).Text(small));
+        var documents = new DataSet(Hashes, (request, key) =>
+            request.WriteCommand("JSON.SET", 3).Name("json", key).Text("$").Text(small));
+        var largeDocument = new DataSet(1, (request, _) =>
+            request.WriteCommand("JSON.SET", 3).Text("catalog").Text("$").Text(large));
+        return
+        [
+            Read("get-1k", "GET, 1 kB", texts, request => request.Command("GET", 1).RandomName("text", Hashes)),
+            ReadDocument("json-get", "JSON.GET, 1 kB", "$"),
+            Read("hget", "HGET", HashData, request =>
+                request.Command("HGET", 2).RandomName("hash", Hashes).RandomName("field", HashFields)),
+            ReadDocument("json-field", "JSON.GET, one field", "$.last"),
+            Read("json-large", "JSON.GET, one field of 1 MiB", largeDocument, request =>
+                request.Command("JSON.GET", 2).Text("catalog").Text("$.last")),
+            Update("set-1k", "SET, 1 kB", texts, request =>
+                request.WriteCommand("SET", 2).RandomName("text", Hashes).Text(small)),
+            Update("json-set", "JSON.SET, 1 kB", documents, request =>
+                request.WriteCommand("JSON.SET", 3).RandomName("json", Hashes).Text("$").Text(small)),
+            Update("json-incr", "JSON.NUMINCRBY", documents, request =>
+                request.WriteCommand("JSON.NUMINCRBY", 3).RandomName("json", Hashes).Text("$.last").Number(1)),
+        ];
+
+        Workload ReadDocument(string id, string title, string path) => Read(id, title, documents, request =>
+            request.Command("JSON.GET", 2).RandomName("json", Hashes).Text(path));
+    }
 
     private static Workload Read(string id, string title, DataSet data, Action<RequestWriter> writeRequest) =>
         new(id, title, writeRequest) { Data = data, Target = 1.0 };

@@ -40,6 +40,14 @@ internal sealed class CollectionJson(HttpMemory memory)
         }
 
         txn.Budget.RemainingReadBytes = MaxCollectionBytes;
+        if (result.Kind is JsonKind)
+        {
+            var length = result.Kind.GetLength(txn, key, result);
+            return memory.TryHoldResponse(length)
+                ? new(result, Elements: null, length) { Document = RedisJson.Find(txn, key)!.Read() }
+                : new(Result: null, Elements: null, length);
+        }
+
         var json = new CollectionJson(memory);
         var elements = result.Value is null ? null : json.RenderElements(txn, key, result.Kind);
         if (txn.Budget.IsTooLarge)
@@ -94,7 +102,7 @@ internal sealed class CollectionJson(HttpMemory memory)
         ListKind => RenderValues(CollectionElements.Enumerate(txn, key)),
         SortedSetKind => RenderSortedSet(txn, key),
         StreamKind => RenderStream(txn, key),
-        StringKind => null,
+        StringKind or JsonKind => null,
     };
 
     private JsonArray RenderValues(IEnumerable<ReadOnlyMemory<byte>> values) =>
@@ -141,7 +149,11 @@ internal sealed class CollectionJson(HttpMemory memory)
 
     /// <summary>A key's value, as far as there was room for it.</summary>
     /// <param name="Result">Null if the request must reserve <paramref name="Bytes"/>, and read again.</param>
-    /// <param name="Elements">Null for a string or a missing key.</param>
+    /// <param name="Elements">Null unless the key holds a collection.</param>
     /// <param name="Bytes">The memory that the value takes.</param>
-    public readonly record struct RenderedKey(ReadResult? Result, JsonNode? Elements, long Bytes);
+    public readonly record struct RenderedKey(ReadResult? Result, JsonNode? Elements, long Bytes)
+    {
+        /// <summary>The text of a JSON document; otherwise empty.</summary>
+        public ReadOnlyMemory<byte> Document { get; init; }
+    }
 }

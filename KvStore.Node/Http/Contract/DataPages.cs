@@ -23,6 +23,7 @@ internal static class DataPages
         return row.Kind switch
         {
             StringKind => ReadString(StoredString.Open(txn, key, row)),
+            JsonKind => ReadDocument(RedisJson.Find(txn, key)!.Read()),
             StreamKind => ReadStream(RedisStream.Find(txn, key)!),
             ListKind => ReadByRank((stored, rank) => CreateElement(Encode($"{rank}"), new RedisList(stored).Get(rank))),
             HashKind => ReadByRank((stored, rank) => new RedisHash(stored).GetAt(rank, withValue: true) is { } field
@@ -36,6 +37,9 @@ internal static class DataPages
         };
 
         (List<ValueElement>, UInt128?) ReadString(StoredString text) => ReadWindow(text.Length, text.Read, cursor);
+
+        (List<ValueElement>, UInt128?) ReadDocument(ReadOnlyMemory<byte> text) =>
+            ReadWindow(text.Length, text.Slice, cursor);
 
         (List<ValueElement>, UInt128?) ReadStream(RedisStream stream) =>
             TakePage(ScanStream(stream, cursor), stream.LastId.Value, limit);

@@ -20,6 +20,22 @@ internal static class JsonResponse
     public static IResult Stream(KeyInfo key, JsonNode elements) =>
         new StreamedResult(key with { Value = "" }, elements);
 
+    /// <summary>Creates an endpoint result with the text of a JSON document as a key's value.</summary>
+    public static IResult Stream(KeyInfo key, ReadOnlyMemory<byte> document) =>
+        new DocumentResult(key with { Value = "" }, document);
+
+    private sealed class DocumentResult(KeyInfo key, ReadOnlyMemory<byte> document) : IResult
+    {
+        public Task ExecuteAsync(HttpContext httpContext)
+        {
+            var json = ApiJson.Serialize(key);
+            httpContext.Response.ContentType = ApiJson.ContentType;
+            httpContext.Response.ContentLength = json.Length - "\"\"".Length + document.Length;
+            var time = httpContext.RequestServices.GetRequiredService<TimeProvider>();
+            return LargeValueJson.WriteDocumentAsync(httpContext, json, document, time).AsTask();
+        }
+    }
+
     private sealed class StreamedResult(KeyInfo key, JsonNode? elements) : IResult
     {
         public Task ExecuteAsync(HttpContext httpContext)

@@ -8,9 +8,9 @@ namespace KvStore.Node.Http;
 /// <param name="Key">The key, or null if it is not text; see <see cref="KeyEncoding"/>.</param>
 /// <param name="KeyBase64">A key that is not text.</param>
 /// <param name="Value">
-/// A string value as text, or a collection's elements as <see cref="CollectionJson"/> renders them. Null for a string
-/// that is not valid UTF-8, and in the watch event of a delete, of a collection, or of a change that did not log the
-/// whole string.
+/// A string value as text, a JSON document, or a collection's elements as <see cref="CollectionJson"/> renders them.
+/// Null for a string that is not valid UTF-8, and in the watch event of a delete, of another type than a string, or of
+/// a change that did not log the whole string.
 /// </param>
 /// <param name="ValueBase64">A string value that is not valid UTF-8.</param>
 /// <param name="Type">The data type of a collection, or of a string whose value is left out; otherwise null.</param>

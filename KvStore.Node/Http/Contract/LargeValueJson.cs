@@ -33,6 +33,20 @@ internal static class LargeValueJson
     public static ValueTask WriteKeyInfoAsync(HttpContext context, byte[] json, JsonNode elements, TimeProvider time) =>
         FillInAsync(context, json, (writer, _) => WriteNodeAsync(context, writer, elements, time));
 
+    /// <summary>Writes a serialized <see cref="KeyInfo"/>, with JSON text in place of its empty value.</summary>
+    public static ValueTask WriteDocumentAsync(
+        HttpContext context, byte[] json, ReadOnlyMemory<byte> document, TimeProvider time) =>
+        FillInAsync(context, json, async (_, _) =>
+        {
+            for (; document.Length > SegmentBytes; document = document[SegmentBytes..])
+            {
+                context.Response.BodyWriter.Write(document.Span[..SegmentBytes]);
+                await StreamingResponse.SendOrAbortAsync(context, time);
+            }
+
+            context.Response.BodyWriter.Write(document.Span);
+        });
+
     /// <summary>Writes a JSON string in segments, and sends each to the client.</summary>
     /// <param name="isText">Whether to write the value as it is, which needs <see cref="Utf8"/>, or as base64.</param>
     public static async ValueTask WriteValueAsync(

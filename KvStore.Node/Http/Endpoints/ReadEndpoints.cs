@@ -125,9 +125,12 @@ internal static class ReadEndpoints
         {
             memory.OnSendingResponse();
             var info = KeyInfo.Create(key, result, clock.Steps, read.Elements, token);
-            return read is { Elements: { } elements, Bytes: > MaxBufferedCollectionBytes }
-                ? JsonResponse.Stream(info, elements)
-                : JsonResponse.Create(info);
+            return read switch
+            {
+                { Document.IsEmpty: false } => JsonResponse.Stream(info, read.Document),
+                { Elements: { } elements, Bytes: > MaxBufferedCollectionBytes } => JsonResponse.Stream(info, elements),
+                _ => JsonResponse.Create(info),
+            };
         }
 
         return precondition.MeetsIfMatch(result, shard)

@@ -31,6 +31,7 @@ internal sealed class EditRequest(int database, byte[] key, Arguments[] commands
             (DataEdit.Delete, _) => [Create("del")],
             (DataEdit.Expire, _) => [value is [] ? Create("persist") : Create("expire", value)],
             (DataEdit.Put, KeyTypes.Text) => [Create("set", value, "KEEPTTL"u8.ToArray())],
+            (DataEdit.Put, KeyTypes.Json) => [Create("json.set", "$"u8.ToArray(), value)],
             (DataEdit.Put, KeyTypes.Hash) => [Create("hsetex", [.. Words("KEEPTTL FIELDS 1"), name, value])],
             (DataEdit.Put, KeyTypes.List) => [name is [] ? Create("rpush", value) : Create("lset", name, value)],
             (DataEdit.Put, KeyTypes.Set) => [Create("sadd", name)],

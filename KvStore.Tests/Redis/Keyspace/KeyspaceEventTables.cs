@@ -395,6 +395,31 @@ public static class KeyspaceEventTables
             HSETEX h NX EX 100 FIELDS 1 a 1 → hset h, hexpire h
             """
         },
+        {
+            "JSON, which no packaged server has",
+            "Edn",
+            """
+            JSON.SET j $ [1,true,[]] → new j, json.set j
+            JSON.SET j $ 1 NX →
+            JSON.MSET j $[0] 2 k $ {} → json.mset j, new k, json.mset k
+            JSON.MERGE k $ 1 → json.merge k
+            JSON.NUMINCRBY j $[0] 1 → json.numincrby j
+            JSON.NUMINCRBY j $[1] 1 →
+            JSON.NUMMULTBY j $[0] 2 → json.nummultby j
+            JSON.NUMPOWBY j $[0] 2 → json.numpowby j
+            JSON.TOGGLE j $[1] → json.toggle j
+            JSON.ARRPOP j $[2] →
+            JSON.ARRAPPEND j $ 1 → json.arrappend j
+            JSON.ARRINSERT j $ 0 1 → json.arrinsert j
+            JSON.ARRPOP j → json.arrpop j
+            JSON.ARRTRIM j $ 0 1 → json.arrtrim j
+            JSON.CLEAR j $[0] → json.clear j
+            JSON.DEL j $[0] → json.del j
+            JSON.FORGET j → json.del j
+            EVAL "redis.call('JSON.SET', 's', '$', cjson.encode('a'))" 0 → new s, json.set s
+            EVAL "redis.call('JSON.STRAPPEND', 's', cjson.encode('b'))" 0 → json.strappend s
+            """
+        },
     };
 
     /// <summary>Splits a table into rows. The arrow can start a line of its own.</summary>

@@ -21,7 +21,7 @@ public sealed class ComplexityTests(SizedStores stores) : IClassFixture<SizedSto
     // Redis documents these as linear in the size of a whole collection or of the keyspace, whatever their arguments.
     private const string LinearCommands =
         "copy dump hgetall hkeys hvals keys restore restore-asking smembers sort sort_ro sunion sunionstore zunion "
-        + "zunionstore";
+        + "zunionstore json.strappend";
 
     // These read one key at most, and either always fail or need a connection.
     private const string TrivialCommands =
@@ -88,6 +88,13 @@ public sealed class ComplexityTests(SizedStores stores) : IClassFixture<SizedSto
         XREADGROUP GROUP group idle COUNT 9 STREAMS stream 0; XPENDING stream group @mid + 9
         XPENDING stream group - + 9 idle; XACK stream group @mid; XNACK stream group FAIL IDS 1 @mid
         XCLAIM stream group idle 0 @mid; XAUTOCLAIM stream group idle 0 @mid COUNT 9
+
+        JSON.GET json $[@mid]; JSON.MGET json $[0]; JSON.TYPE json $[@mid]; JSON.RESP json [0]; JSON.ARRLEN json
+        JSON.STRLEN json $[0][2]; JSON.OBJLEN json $[0][3]; JSON.OBJKEYS json $[0][3]; JSON.ARRINDEX json $[0] 1
+        JSON.DEBUG MEMORY json [0]; JSON.SET json $[@mid] 1; JSON.SET json $ 1; JSON.MSET json $[0] 1 new $ 1
+        JSON.MERGE json $[0] {}; JSON.DEL json $[@mid]; JSON.FORGET json; JSON.CLEAR json $[0]; JSON.TOGGLE json $[0][1]
+        JSON.NUMINCRBY json $[@mid][0] 1; JSON.NUMMULTBY json $[0][0] 2; JSON.NUMPOWBY json $[0][0] 2
+        JSON.ARRAPPEND json $ 1; JSON.ARRINSERT json $ @mid 1; JSON.ARRPOP json; JSON.ARRTRIM json $ 2 -3
 
         EVAL "return redis.call('ZCARD','zset')" 0; EVAL_RO "return redis.call('DBSIZE')" 0; SCRIPT EXISTS 0
         EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0; EVALSHA_RO e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0

@@ -31,7 +31,10 @@ public sealed class ExtremeArgumentTests
 
     // Before each command, the key is given a value of the next data type.
     private static readonly string[] SetupCommands =
-        ["SET {0} 7", "HSET {0} 0 1", "RPUSH {0} 0 1", "SADD {0} 0", "ZADD {0} 0 0", "XADD {0} 1-1 0 1"];
+    [
+        "SET {0} 7", "HSET {0} 0 1", "RPUSH {0} 0 1", "SADD {0} 0", "ZADD {0} 0 0", "XADD {0} 1-1 0 1",
+        "JSON.SET {0} $ [0,1]",
+    ];
 
     [Fact]
     [Trait(Speed.Trait, Speed.Slow)]

@@ -52,6 +52,7 @@ public sealed class SizedStores : IDisposable
             AssertSuccess(store.ExecuteTransaction(additions));
         }
 
+        Run("JSON.SET", "json", "$", $"[{string.Join(',', Enumerable.Repeat("""[1,true,"a",{}]""", size))}]");
         Run("LREM", "gaps", "1", GetName(100));
         Run("XGROUP", "CREATE", "stream", "group", "0");
         Run("XGROUP", "CREATE", "stream", "unread", "0");

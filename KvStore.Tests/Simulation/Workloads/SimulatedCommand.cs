@@ -214,19 +214,25 @@ internal sealed record SimulatedCommand(
     // Returns false if the key has another type, or if there is no list to pop from.
     private bool TryChangeCollection(Transaction txn, byte[] key, KeyOperation operation)
     {
+        var existing = txn.Read(key);
+        var createsDocument = existing.Value is null && Id % 2 == 0 && txn.Source.Format >= FormatVersions.Json;
         var type = operation switch
         {
+            KeyOperation.SetField when createsDocument || existing.Type == DataType.Json => DataType.Json,
             KeyOperation.SetField => DataType.Hash,
             KeyOperation.ChangeScores => DataType.SortedSet,
             _ => DataType.List,
         };
-        var existing = txn.Read(key);
         if (existing.Value is null ? operation == KeyOperation.Pop : existing.Type != type)
         {
             return false;
         }
 
-        if (operation == KeyOperation.SetField)
+        if (type == DataType.Json)
+        {
+            SetMember(RedisJson.Find(txn, key) ?? RedisJson.Create(txn, key, JsonText.Parse("{}"u8)));
+        }
+        else if (operation == KeyOperation.SetField)
         {
             RedisHash.FindOrCreate(txn, key).Put(BitConverter.GetBytes(Id % 5), BitConverter.GetBytes(Id));
         }
@@ -254,6 +260,16 @@ internal sealed record SimulatedCommand(
         }
 
         return true;
+    }
+
+    // A few values are so long that the document needs parts.
+    private void SetMember(RedisJson document)
+    {
+        var name = JsonText.Quote([(byte)('a' + (Id % 5))]);
+        var padding = new string(' ', Id % 11 == 0 ? JsonParts.MaxBytes : 0);
+        document.Root.Find(name.Span)?.Remove();
+        document.Root.Add(name, JsonText.Quote(Encoding.UTF8.GetBytes($"{Id}{padding}")));
+        document.Save(eventName: null);
     }
 
     private void ChangeScores(RedisSortedSet set)

@@ -14,7 +14,7 @@ public sealed record KeyPage(IReadOnlyList<long> KeyCounts, IReadOnlyList<KeyLis
 /// <summary>A key without its value.</summary>
 /// <param name="KeyBase64">The key, which is base64 in JSON.</param>
 /// <param name="Type">One of the <see cref="KeyTypes"/>.</param>
-/// <param name="Size">The bytes of a string, or the number of elements of a collection.</param>
+/// <param name="Size">The bytes of a string or a document, or the number of elements of a collection.</param>
 /// <param name="TtlMs">The time until the key expires; null if it has no TTL.</param>
 /// <param name="Version">The log index of the key's last change.</param>
 /// <param name="Etag">The value for <see cref="DataEdit.IfMatch"/>.</param>
@@ -34,7 +34,9 @@ public sealed record SizePage(IReadOnlyList<TypeTotal> Types, IReadOnlyList<Size
 public sealed record TypeTotal(string Type, long Keys, long SizeBytes);
 
 /// <summary>A key with its size.</summary>
-/// <param name="Length">The bytes of a string, or the number of elements of a collection.</param>
+/// <param name="KeyBase64">The key, which is base64 in JSON.</param>
+/// <param name="Type">One of the <see cref="KeyTypes"/>.</param>
+/// <param name="Length">The bytes of a string or a document, or the number of elements of a collection.</param>
 /// <param name="SizeBytes">What it counts toward a database's limit.</param>
 public sealed record SizedKey(byte[] KeyBase64, string Type, long Length, long SizeBytes);
 
@@ -98,4 +100,10 @@ public static class KeyTypes
 
     /// <summary>Entries in the order of their IDs.</summary>
     public const string Stream = "stream";
+
+    /// <summary>A JSON document.</summary>
+    public const string Json = "json";
+
+    /// <summary>Returns whether a value of a type is one text, whose size is in bytes, and has no elements.</summary>
+    public static bool IsText(string type) => type is Text or Json;
 }

@@ -12,6 +12,8 @@ public sealed record SlowLogInfo(IReadOnlyList<SlowCommand> Commands);
 /// <param name="WaitingUs">Those behind other commands, or for a thread or for space.</param>
 /// <param name="ReplicatingUs">Those from its place in the log until the quorum had it.</param>
 /// <param name="Arguments">The command's name and its shortened arguments, with escapes for what is not text.</param>
+/// <param name="ClientAddress">The client's IP address and port.</param>
+/// <param name="ClientName">Its name from <c>CLIENT SETNAME</c>, or empty.</param>
 public sealed record SlowCommand(
     string Node,
     long Id,

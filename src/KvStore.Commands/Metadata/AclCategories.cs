@@ -75,4 +75,7 @@ public enum AclCategories
 
     /// <summary>Commands that run or manage scripts and functions.</summary>
     Scripting = 1 << 21,
+
+    /// <summary>Commands on JSON documents.</summary>
+    Json = 1 << 22,
 }

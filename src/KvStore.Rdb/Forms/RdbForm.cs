@@ -14,12 +14,13 @@ public abstract class RdbForm
     private static readonly SetForm Set = new();
     private static readonly SortedSetForm SortedSet = new();
     private static readonly StreamForm Stream = new();
+    private static readonly JsonForm Json = new();
 
     /// <summary>The command that adds elements to a key.</summary>
     public abstract string AddCommand { get; }
 
-    /// <summary>The command that returns <see cref="GetLength"/>.</summary>
-    public abstract string LengthCommand { get; }
+    /// <summary>The command that returns <see cref="GetLength"/>; null if there is none.</summary>
+    public abstract string? LengthCommand { get; }
 
     /// <summary>Whether two values differ if only the order of their elements does.</summary>
     public virtual bool IsOrdered => true;
@@ -36,6 +37,7 @@ public abstract class RdbForm
         SetKind => Set,
         SortedSetKind => SortedSet,
         StreamKind => Stream,
+        JsonKind => Json,
     };
 
     /// <summary>Reads a key's whole value into memory, or returns null if the key does not exist.</summary>

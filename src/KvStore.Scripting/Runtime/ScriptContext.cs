@@ -268,7 +268,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     {
         try
         {
-            var reply = ExecuteAndAccount(request);
+            var reply = ExecuteAndAccount(request).For(IsResp3);
             if (reply.Publications is { } publications)
             {
                 Publications ??= [];

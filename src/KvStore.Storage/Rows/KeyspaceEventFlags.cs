@@ -31,13 +31,13 @@ public enum KeyspaceEventFlags
     /// <summary>Keys that expire (<c>x</c>).</summary>
     Expired = 1 << 6,
 
-    /// <summary>Evictions (<c>e</c>). Accepted, but keys are never evicted.</summary>
+    /// <summary>Evictions (<c>e</c>).</summary>
     Evicted = 1 << 7,
 
     /// <summary>Stream commands (<c>t</c>).</summary>
     Stream = 1 << 8,
 
-    /// <summary>Module commands (<c>d</c>). Accepted, but there are none.</summary>
+    /// <summary>JSON commands, which are a module's in Redis (<c>d</c>).</summary>
     Module = 1 << 9,
 
     /// <summary>Array commands (<c>a</c>). Accepted, but there are none.</summary>

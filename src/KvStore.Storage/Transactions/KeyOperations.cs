@@ -194,6 +194,17 @@ public static class KeyOperations
         }
     }
 
+    /// <summary>Enforces Rule 16 for a key that is about to get a type.</summary>
+    /// <exception cref="ExecutionAbortedException">A node of the cluster could not read the key.</exception>
+    internal static void ThrowIfTooNew(this Transaction txn, DataType type)
+    {
+        if (type == DataType.Json && txn.Source.Format < FormatVersions.Json)
+        {
+            throw new ExecutionAbortedException(
+                "ERR JSON documents need all nodes to be upgraded first. Nothing was changed.");
+        }
+    }
+
     /// <summary>
     /// Deletes the elements of the collection under a key, if any, even if the key has expired. The caller must then
     /// replace or delete the key's own row. If the key has expired, this records the event.
@@ -218,6 +229,11 @@ public static class KeyOperations
         }
 
         var metadata = txn.DecodeMetadata(value.Span);
+        if (metadata is { Count: 0, JsonRoot.IsEmpty: false })
+        {
+            return; // The key's own row holds the whole document.
+        }
+
         var isLarge = metadata.Count > MaxPointDeletes;
         txn.DeleteRows(txn.OpenRows(metadata.Id, current.Position.Index), isLarge);
         if (!metadata.ExpiryIndexId.IsEmpty)

@@ -60,7 +60,8 @@ public sealed class CollectionView(StateView view, StateRow row)
     public List<IdempotentId> GetIdempotentIds() =>
         IdempotentProducers.GetAll(Scan([StreamRow.IdempotentLookupTag]), Metadata, view.NowMs, view.Catalog.Clock);
 
-    private IEnumerable<Row> Scan(ReadOnlySpan<byte> prefix) =>
+    /// <summary>Enumerates the element rows whose names have a prefix.</summary>
+    internal IEnumerable<Row> Scan(ReadOnlySpan<byte> prefix) =>
         view.Scan(KeyRange.WithPrefix(ElementRow.CreateKey(Metadata.Id.Span, prefix)))
             .Select(element => new Row(ElementRow.GetElement(element.Key), element.Value, element.ExpiresAtMs));
 

@@ -18,6 +18,7 @@ internal sealed record TypeLabels(string Type, string Unit, string Name, string?
         new(KeyTypes.Set, "member", "Member", Value: null, "Member"),
         new(KeyTypes.SortedSet, "member", "Member", "Score", "Member"),
         new(KeyTypes.Stream, "entry", "ID", "Value", "Field"),
+        new(KeyTypes.Json, "byte", "Offset", "Value", NewName: null),
     ];
 
     public string Title => Type.Replace('_', ' ');

@@ -82,7 +82,7 @@ internal sealed class BigKeysCommand : ClusterCommand
         var keys = report.Largest.Select(key => new[]
         {
             $"{key.Database}", key.Type, ByteSize.Format(key.SizeBytes),
-            key.Type == KeyTypes.Text ? "-" : $"{key.Length:N0}", PrintableText.QuoteKey(key.KeyBase64),
+            KeyTypes.IsText(key.Type) ? "-" : $"{key.Length:N0}", PrintableText.QuoteKey(key.KeyBase64),
         });
         TextTable.Write(output, [["DATABASE", "TYPE", "SIZE", "ELEMENTS", "KEY"], .. keys]);
         output.WriteLine();

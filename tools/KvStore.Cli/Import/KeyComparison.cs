@@ -54,8 +54,9 @@ internal static class KeyComparison
         // DUMP fails for a value that is too large for one reply. Only its length can be compared then.
         if (dump.Kind == ReplyKind.Error)
         {
-            var length = target.Send(RespClient.Command(value.Form.LengthCommand, key.Name))[0];
-            return length.Kind == ReplyKind.Integer && length.Number == value.Form.GetLength(value);
+            return value.Form.LengthCommand is { } command
+                && target.Send(RespClient.Command(command, key.Name))[0] is { Kind: ReplyKind.Integer } length
+                && length.Number == value.Form.GetLength(value);
         }
 
         if (KeyReader.ParseKey(key.Name, replies)?.Value is not { } copy)

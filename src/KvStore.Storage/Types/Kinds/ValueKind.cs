@@ -28,6 +28,9 @@ public closed class ValueKind
     /// <summary>Entries in the order of their IDs.</summary>
     public static readonly StreamKind Stream = new() { Code = DataType.Stream };
 
+    /// <summary>JSON documents.</summary>
+    public static readonly JsonKind Json = new() { Code = DataType.Json };
+
     /// <summary>What a new key's row is stored with.</summary>
     public DataType Code { get; private init; }
 
@@ -55,6 +58,7 @@ public closed class ValueKind
         DataType.Set => Set,
         DataType.SortedSet => SortedSet,
         DataType.Stream => Stream,
+        DataType.Json => Json,
         _ => throw new InvalidDataException($"A key has the unknown type {type}."),
     };
 

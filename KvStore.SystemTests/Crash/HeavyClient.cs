@@ -37,6 +37,8 @@ internal sealed class HeavyClient : IAsyncDisposable
             $"MSET {string.Join(' ', keys.Select(key => $"{key} {value}"))}",
             $"MGET {string.Join(' ', keys)}",
             $"EXISTS {string.Join(' ', keys)}",
+            $"JSON.SET heavy-document $ [{string.Join(',', keys.Select((_, index) => $"[{index}]"))}]",
+            "JSON.ARRAPPEND heavy-document $[0:20000:100] 1",
             "MULTI",
             .. counters.Take(TransactionSize).Select(counter => $"INCR {counter}"),
             "EXEC",

@@ -209,6 +209,7 @@ public sealed class ExactlyOnceTests(ITestOutputHelper output)
         writers.Add(RepeatAsync(proxy, PushLargeAsync, id: 0));
         writers.Add(RepeatAsync(proxy, ReadLargeAsync, id: 0));
         writers.Add(RepeatAsync(proxy, PublishAsync, id: 0));
+        writers.Add(RepeatAsync(proxy, EditDocumentAsync, id: 0));
         var firstExit = Task.WhenAny([.. writers, .. workers]);
 
         for (var round = 0; round < rounds && !firstExit.IsCompleted; round++)
@@ -271,6 +272,21 @@ public sealed class ExactlyOnceTests(ITestOutputHelper output)
                 // The proxy has stopped.
             }
         }
+    }
+
+    // The document soon needs several parts.
+    private static async Task EditDocumentAsync(RedisClient client, int id, long count)
+    {
+        if (count == 1)
+        {
+            Assert.Equal("+OK", await client.ExecuteAsync("JSON.SET document $ [[],0] NX"));
+        }
+
+        var item = $"[{string.Join(',', Enumerable.Repeat(count, 200))}]";
+        Assert.Equal($":{count}", await client.ExecuteAsync($"JSON.ARRAPPEND document [0] {item}"));
+        Assert.Equal($"${item.Length} {item}", await client.ExecuteAsync("JSON.GET document [0][-1]"));
+        var total = await client.ExecuteAsync("JSON.NUMINCRBY document [1] 1");
+        Assert.EndsWith($" {count}", total, StringComparison.Ordinal);
     }
 
     private async Task PushLargeAsync(RedisClient client, int id, long count)

@@ -143,6 +143,7 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime
 
             // The format stays while one node has the release, so the others can be rolled back.
             Assert.False(HasFormat(FormatVersions.Latest));
+            Assert.Contains("need all nodes to be upgraded", await SendToLeaderAsync("JSON.SET document $ [1]"));
             await ReplaceAsync(release, Cluster.Leader, Cluster.Followers[0]);
             await writer.WaitForWriteAsync();
             await RunAsync(Modify, "new-leader-");
@@ -155,6 +156,7 @@ public sealed class UpgradeTests(ITestOutputHelper output) : IAsyncLifetime
                 await Eventually.IsTrueAsync("the new format", () => Task.FromResult(HasFormat(FormatVersions.Latest)));
             }
 
+            await RunAsync("JSON.SET @ $ [1]; JSON.ARRAPPEND @ $ 2; JSON.GET @ → $5 [1,2]", "document");
             await RunAsync(Create, "new-");
             await RunAsync(Modify, "late-", "new-");
             await RunAsync(Verify, "old-", "old-leader-", "late-", "new-leader-", "new-");

@@ -21,7 +21,7 @@ public sealed class BigKeysCommandTests : IAsyncLifetime
             "SELECT 5",
             "EVAL \"for i = 1, 1000 do redis.call('HSET', 'cart', i, i) end\" 0");
         await redis.ExecuteAsync("SELECT 0");
-        await Wait.UntilAsync(async () => await redis.ExecuteAsync("EXISTS gone") == ":0");
+        await Eventually.IsTrueAsync("the expiry", async () => await redis.ExecuteAsync("EXISTS gone") == ":0");
 
         var table = (await RunAsync("--count", "2")).AssertSuccess().Output;
 

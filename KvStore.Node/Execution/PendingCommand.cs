@@ -332,7 +332,7 @@ internal class PendingCommand(ReadOnlyMemory<byte> key, long arrivedAt) : IComma
 
     /// <summary>Publishes the result. Those who wait for it continue on the calling thread.</summary>
     /// <remarks>They only write the reply, which is cheaper than a thread switch.</remarks>
-    public void PublishResult()
+    public virtual void PublishResult()
     {
         _sideEffects?.Apply();
         Interlocked.Exchange(ref _onPublished, Published)?.Invoke();

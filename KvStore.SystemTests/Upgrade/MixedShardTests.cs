@@ -33,6 +33,22 @@ public sealed class MixedShardTests(ITestOutputHelper output)
         Assert.Equal(":3", await first.ExecuteAsync("INCR a"));
     }
 
+    [Fact]
+    public async Task Documents_stay_served_by_their_shard_if_the_target_could_not_store_them()
+    {
+        await using var shards = new ShardedProcesses(output, count: 2);
+        shards.SetBuild(1, Prerequisites.LastRelease);
+        await shards.StartAsync(..1);
+        await shards.StartAsync(1..);
+        var first = shards.Primaries[0];
+        await Eventually.IsTrueAsync("a document", async () => await first.ExecuteAsync("JSON.SET a $ [1]") == "+OK");
+
+        var error = await Assert.ThrowsAnyAsync<NodeException>(() => RebalanceAsync(shards, leaving: []));
+
+        Assert.Contains("The slots have JSON documents", error.Message);
+        Assert.Equal(":2", await first.ExecuteAsync("JSON.ARRAPPEND a . 2"));
+    }
+
     private static Task RebalanceAsync(ShardedProcesses shards, string[] leaving)
     {
         var urls = shards.Primaries.ToDictionary(primary => primary.Id, primary => primary.Address);

@@ -334,6 +334,17 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
     }
 
     [Fact]
+    public async Task The_module_whose_data_outside_keys_is_left_out_is_named()
+    {
+        byte[] typeId = [0x81, 0, 0, 0, 0, 0, 0, 4, 0];
+        var file = WriteRdbFile([RdbOpcode.ModuleAux, .. typeId, 2, 2, 0, .. CityKey]);
+
+        var result = await KvStoreCli.RunAsync("import", file, "--to", Target);
+
+        Assert.Contains("module type AAAAAAAAB keeps", result.Output + result.Error);
+    }
+
+    [Fact]
     public async Task A_wrong_address_fails_without_retries()
     {
         var closed = $"127.0.0.1:{FreePort.Next()}";

@@ -41,8 +41,7 @@ public sealed class SlowLogCommandTests : IAsyncLifetime
         using var leader = await RedisClient.ConnectAsync(_cluster.GetRedisPort("leader"));
         using var follower = await RedisClient.ConnectAsync(_cluster.GetRedisPort("follower1"));
         await leader.ExecuteAsync("CONFIG SET slowlog-log-slower-than 0");
-        await Eventually.IsTrueAsync("the setting to arrive", async () =>
-            await follower.ExecuteAsync("CONFIG GET slowlog-log-slower-than") is [.., ' ', '0']);
+        await follower.ExecuteAsync("CONFIG SET slowlog-log-slower-than 0");
         await leader.ExecuteAsync("SET k \e[2J");
         await follower.ExecuteAsync("GET k");
         await _cluster.StopNodeAsync("follower2");

@@ -159,6 +159,9 @@ public sealed class ShardToolTests : IAsyncLifetime
         Forward("FLUSHALL");
         Assert.Equal(":1", await _first.Primary.ExecuteAsync("DBSIZE"));
         Assert.Equal(":0", await _second.Primary.ExecuteAsync("DBSIZE"));
+        Forward("SELECT 0", "JSON.MSET a $ 1 {b}1 $ 2");
+        Assert.Equal("$1 1", await _second.Primary.ExecuteAsync("JSON.GET a"));
+        Assert.Equal("$1 2", await _first.Primary.ExecuteAsync("JSON.GET {b}1"));
 
         void Forward(params string[] commands)
         {

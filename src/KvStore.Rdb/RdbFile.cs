@@ -67,7 +67,8 @@ public sealed class RdbFile(RdbReader input)
                     input.ReadLength();
                     break;
                 case RdbOpcode.ModuleAux:
-                    Omitted.Add($"what the module type {RdbModule.Read(input)} keeps outside keys, such as indexes");
+                    var module = RdbModule.Read(input).Name;
+                    Omitted.Add($"what the module type {module} keeps outside keys, such as indexes");
                     break;
                 case RdbOpcode.ValkeyUpdate when isValkey:
                     throw new RdbException(

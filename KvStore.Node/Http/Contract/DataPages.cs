@@ -23,7 +23,7 @@ internal static class DataPages
         return row.Kind switch
         {
             StringKind => ReadString(StoredString.Open(txn, key, row)),
-            JsonKind => ReadDocument(RedisJson.Find(txn, key)!.Read()),
+            JsonKind => ReadWindow((int)row.Kind.GetLength(txn, key, row), RedisJson.Find(txn, key)!.Read, cursor),
             StreamKind => ReadStream(RedisStream.Find(txn, key)!),
             ListKind => ReadByRank((stored, rank) => CreateElement(Encode($"{rank}"), new RedisList(stored).Get(rank))),
             HashKind => ReadByRank((stored, rank) => new RedisHash(stored).GetAt(rank, withValue: true) is { } field
@@ -37,9 +37,6 @@ internal static class DataPages
         };
 
         (List<ValueElement>, UInt128?) ReadString(StoredString text) => ReadWindow(text.Length, text.Read, cursor);
-
-        (List<ValueElement>, UInt128?) ReadDocument(ReadOnlyMemory<byte> text) =>
-            ReadWindow(text.Length, text.Slice, cursor);
 
         (List<ValueElement>, UInt128?) ReadStream(RedisStream stream) =>
             TakePage(ScanStream(stream, cursor), stream.LastId.Value, limit);

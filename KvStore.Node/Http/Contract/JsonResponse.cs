@@ -26,13 +26,16 @@ internal static class JsonResponse
 
     private sealed class DocumentResult(KeyInfo key, ReadOnlyMemory<byte> document) : IResult
     {
-        public Task ExecuteAsync(HttpContext httpContext)
+        public async Task ExecuteAsync(HttpContext httpContext)
         {
             var json = ApiJson.Serialize(key);
             httpContext.Response.ContentType = ApiJson.ContentType;
             httpContext.Response.ContentLength = json.Length - "\"\"".Length + document.Length;
             var time = httpContext.RequestServices.GetRequiredService<TimeProvider>();
-            return LargeValueJson.WriteDocumentAsync(httpContext, json, document, time).AsTask();
+            await LargeValueJson.WriteDocumentAsync(httpContext, json, document, time);
+
+            // Kestrel does not send the rest of a response of known length that has started.
+            await StreamingResponse.SendOrAbortAsync(httpContext, time);
         }
     }
 

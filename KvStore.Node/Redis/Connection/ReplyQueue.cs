@@ -233,9 +233,9 @@ internal sealed class ReplyQueue(
     {
         var publishes = reply.Publications is not null && _relay?.CanPublish(position) != false;
         var finalReply = publishes ? broker.Publish(reply, _relay?.LeaderTerm) : reply;
-        if (finalReply.Kind == ReplyKind.Error)
+        if (finalReply.For(IsResp3) is { Kind: ReplyKind.Error } error)
         {
-            statistics.RecordError(finalReply, call);
+            statistics.RecordError(error, call);
         }
 
         if (_relay?.OnReply(finalReply) != false && !isSuppressed)

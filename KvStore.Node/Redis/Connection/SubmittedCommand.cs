@@ -204,6 +204,12 @@ internal sealed class SubmittedCommand : PendingCommand, IPendingReply, IRelayed
 
     public ValueTask<Reply> GetReplyAsync() => IsPublished && Writer is null ? new(TakeReply()) : WaitForReplyAsync();
 
+    public override void PublishResult()
+    {
+        _answeredAt = _connection.Server.Time.GetTimestamp();
+        base.PublishResult();
+    }
+
     // Nothing is charged to a connection that has ended, and nothing would take its replies.
     public override void OnSequenced()
     {
@@ -246,7 +252,6 @@ internal sealed class SubmittedCommand : PendingCommand, IPendingReply, IRelayed
     private Reply TakeReply()
     {
         var result = Result!;
-        _answeredAt = _connection.Server.Time.GetTimestamp();
         MustBlockAgain = HasWrittenWithoutResult && TrySetUnblockReply(_reply);
         if (MustBlockAgain && Writer is not null)
         {

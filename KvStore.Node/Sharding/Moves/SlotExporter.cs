@@ -114,6 +114,21 @@ internal sealed class SlotExporter(MoveContext context)
     /// <param name="pulled">The target's record of the move.</param>
     public async Task<ShardResponse> HandlePullAsync(SlotMove pulled, ShardRequest request)
     {
+        var response = await AnswerPullAsync(pulled, request);
+        if (response.IsHandedOver || CanStore(request, response))
+        {
+            return response;
+        }
+
+        var reason = $"The slots have JSON documents. Upgrade all nodes of {pulled.Target}, and run the command again.";
+        return new ShardResponse { Status = await CancelAsync(pulled.Id, reason) ? Outcome.Canceled : Outcome.Lost };
+    }
+
+    private static bool CanStore(ShardRequest target, ShardResponse response) =>
+        response.Rows?.Keys.Any(key => key.Type.NeedsLaterFormat(target.Format)) != true;
+
+    private async Task<ShardResponse> AnswerPullAsync(SlotMove pulled, ShardRequest request)
+    {
         if (request.Page > 0)
         {
             var page = Snapshot.ReadPage(request.SnapshotId, request.Page, request.IsBusy);
@@ -165,16 +180,18 @@ internal sealed class SlotExporter(MoveContext context)
 
         // This entry commits after the writes in flight, which count too. It also keeps an earlier pull that is still
         // running from handing over, when this one makes the target stop holding requests.
-        move = (await context.ReplaceAsync(move, move with { Attempt = move.Attempt + 1 })).Move!;
+        var format = Math.Max(request.Format, FormatVersions.OldestPeer);
+        var attempt = move with { Attempt = move.Attempt + 1, TargetFormat = format };
+        move = (await context.ReplaceAsync(move, attempt)).Move!;
         var lastIndex = await context.Loop.QueryAsync(static replica => replica.Raft.ApplicableIndex);
         var rest = changes;
-        while (rest.Status == Outcome.Ok && rest.Index < lastIndex && restBytes <= maxBytes)
+        while (rest.Status == Outcome.Ok && CanStore(request, rest) && rest.Index < lastIndex && restBytes <= maxBytes)
         {
             rest = await ReadChangesAsync(pulled with { SourceIndex = rest.Index });
             restBytes += rest.CalculateSize();
         }
 
-        if (rest.Status != Outcome.Ok)
+        if (rest.Status != Outcome.Ok || !CanStore(request, rest))
         {
             return rest;
         }

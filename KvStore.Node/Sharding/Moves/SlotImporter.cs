@@ -265,6 +265,7 @@ internal sealed class SlotImporter(MoveContext context)
     {
         request.Type = Kind.Pull;
         request.IsBusy = context.Pacer.IsBusy;
+        request.Format = context.Replica.Store.State.LogTail.Format;
         return RetryAsync(map, _ => AskSourceAsync(map, request, cancellationToken), cancellationToken);
     }
 

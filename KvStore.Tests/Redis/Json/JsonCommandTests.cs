@@ -204,6 +204,30 @@ public sealed class JsonCommandTests
         Assert.Contains("too large", store.Run("JSON.ARRAPPEND", "k", "$..*", $"\"{new string('x', 1 << 20)}\""));
         Assert.Contains("32 levels", store.Run("JSON.GET", "k", $"$[?{new string('(', 10_000)}"));
         Assert.Equal(Nest(127), store.Execute("JSON.GET", "k").ToText());
+        store.Run("JSON.SET", "k", "$", $"[{string.Join(',', Enumerable.Repeat(1, 20_000))}]");
+        Assert.Contains("reads too much", store.Run("JSON.GET", "k", "$[?($[*]<$[*])]"));
+    }
+
+    [Fact]
+    public void The_work_of_a_large_slice_patch_or_comparison_grows_with_its_size_alone()
+    {
+        const int Count = 50_000;
+        using var store = new CommandHarness();
+        var array = $"[{string.Join(',', Enumerable.Range(0, Count))}]";
+        var members = $"{{{string.Join(',', Enumerable.Range(0, Count).Select(i => $"\"{i}\":{i}"))}}}";
+        store.Run("JSON.MSET", "array", "$", array, "objects", "$", "[{}]");
+
+        AssertLinear(array, "JSON.GET", "array", "$[0:]");
+        AssertLinear("OK", "JSON.MERGE", "objects", "$[0]", members);
+        AssertLinear("0", "JSON.ARRINDEX", "objects", ".", members);
+        AssertLinear($"{Count - 1}", "JSON.DEL", "array", "$[1:]");
+        AssertLinear("[0]", "JSON.GET", "array");
+
+        void AssertLinear(string reply, params string[] command)
+        {
+            Assert.Equal(reply, Describe(store.Execute(command)));
+            Assert.InRange(store.Steps, 0, 5 * Count);
+        }
     }
 
     [Fact]

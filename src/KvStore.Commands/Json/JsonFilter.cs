@@ -16,6 +16,7 @@ internal static class JsonFilter
     // Preparing an expression takes about a millisecond, and longer with its length. .NET keeps the latest few.
     private const int MaxPatternBytes = 1 << 10;
     private const int ScansPerMatch = 4;
+    private const int BytesPerPair = 16; // Two paths can have a vast number of pairs, which only the size limit bounds.
 
     private static readonly TimeSpan MatchTimeout = TimeSpan.FromSeconds(1);
 
@@ -39,7 +40,7 @@ internal static class JsonFilter
             var others = right(document, current);
             return (symbol != "!=") == left(document, current).Exists(a => others.Exists(b =>
             {
-                document.Charge(items: 1, bytes: Math.Min(a.Scalar.Length, b.Scalar.Length));
+                document.Charge(items: 1, bytes: Math.Min(a.Scalar.Length, b.Scalar.Length), BytesPerPair);
                 return holds(document, a, b);
             }));
         };

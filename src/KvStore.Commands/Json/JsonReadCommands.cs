@@ -22,7 +22,10 @@ internal static class JsonReadCommands
         DeclareRead("json.objlen", arity: -2, ObjectLength),
         DeclareRead("json.objkeys", arity: -2, ObjectKeys),
         DeclareRead("json.resp", arity: -2, Resp),
-        DeclareRead("json.debug", arity: -2, Debug, KeySpec.One(KeyAccess.Read, index: 2)),
+        new("json.debug", arity: -2, CommandFlags.ReadOnly, AclCategories.Json, KeySpec.One(KeyAccess.Read, index: 2),
+        [
+            new("memory", arity: -3, AclCategories.Read, "MEMORY <key> [<path>]", WithJsonErrors(Memory)),
+        ]),
     ];
 
     /// <summary>Converts a number to an integer or a double of RESP.</summary>
@@ -214,18 +217,8 @@ internal static class JsonReadCommands
     }
 
     /// <summary><c>JSON.DEBUG MEMORY key [path]</c>, which is the length of the text</summary>
-    private static Reply Debug(Transaction txn, Arguments request)
-    {
-        if (request.Is(1, "HELP"u8))
-        {
-            return new Reply[] { "MEMORY <key> [path] - the bytes that a value takes", "HELP - the subcommands" };
-        }
-
-        CommandException.ThrowIf(!request.Is(1, "MEMORY"u8), "ERR unknown subcommand - try `JSON.DEBUG HELP`");
-        CommandException.ThrowIfWrongArity(request.Count < 3, request);
-        return Describe(
-            txn, request, 3, Array.Empty<Reply>(), 0, Reply.Error(NoPath), (_, item) => item.ToText().Length);
-    }
+    private static Reply Memory(Transaction txn, Arguments request) =>
+        Describe(txn, request, 3, Array.Empty<Reply>(), 0, Reply.Error(NoPath), (_, item) => item.ToText().Length);
 
     private static Reply ToBulk(Transaction txn, ReadOnlyMemory<byte> quoted)
     {

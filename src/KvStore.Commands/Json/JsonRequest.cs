@@ -26,6 +26,19 @@ internal static class JsonRequest
         keys ?? KeySpec.One(KeyAccess.ReadWrite),
         handler);
 
+    /// <summary>Makes a handler reply with an error for invalid JSON or an invalid path.</summary>
+    public static DataHandler WithJsonErrors(DataHandler handler) => (txn, request) =>
+    {
+        try
+        {
+            return handler(txn, request);
+        }
+        catch (JsonException e)
+        {
+            throw new CommandException($"ERR {e.Message}");
+        }
+    };
+
     /// <summary>Parses an argument as a path, or returns the root if the request ends before it.</summary>
     public static JsonPath GetPath(this Arguments request, Transaction txn, int index)
     {
@@ -95,15 +108,5 @@ internal static class JsonRequest
     }
 
     private static DataCommand Declare(string name, int arity, CommandFlags flags, KeySpec keys, DataHandler handler) =>
-        new(name, arity, flags, AclCategories.Json, keys, (txn, request) =>
-        {
-            try
-            {
-                return handler(txn, request);
-            }
-            catch (JsonException e)
-            {
-                throw new CommandException($"ERR {e.Message}");
-            }
-        });
+        new(name, arity, flags, AclCategories.Json, keys, WithJsonErrors(handler));
 }

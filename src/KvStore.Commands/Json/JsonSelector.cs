@@ -18,9 +18,10 @@ internal abstract record JsonSelector
         public override void Select(RedisJson document, JsonItem parent, List<JsonItem> matches)
         {
             document.Charge(items: Quoted.Length);
+            var find = Quoted.Length > 1 ? parent.PrepareToFind(Quoted.Length) : null;
             foreach (var name in Quoted)
             {
-                if (parent.Find(name.Span) is { } member)
+                if ((find is null ? parent.Find(name.Span) : find(name)) is { } member)
                 {
                     matches.Add(member);
                 }

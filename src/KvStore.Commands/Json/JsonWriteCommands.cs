@@ -109,9 +109,10 @@ internal static class JsonWriteCommands
             return;
         }
 
+        var find = target.PrepareToFind(patch.Count);
         foreach (var change in patch.Children)
         {
-            var member = target.Find(change.QuotedName.Span);
+            var member = find(change.QuotedName);
             if (change.Kind == JsonValueKind.Null)
             {
                 member?.Remove();

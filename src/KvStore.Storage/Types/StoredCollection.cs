@@ -292,6 +292,7 @@ public sealed class StoredCollection(
             return;
         }
 
+        Invariant.Check(!kind.Code.IsInline, $"A {kind.Name} is saved as a collection.");
         _isModified = false;
         if (ReplacesKey)
         {

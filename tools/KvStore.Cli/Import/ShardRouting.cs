@@ -25,6 +25,7 @@ internal static class ShardRouting
     {
         "DEL" or "UNLINK" => command.Skip(1).Select(key => RespClient.Command("DEL", key)),
         "MSET" or "MSETNX" => command.Skip(1).Chunk(2).Select(pair => RespClient.Command("SET", pair)),
+        "JSON.MSET" => command.Skip(1).Chunk(3).Select(triple => RespClient.Command("JSON.SET", triple)),
         _ => FindStrandedKey(command) is { } key ? [command, RespClient.Command("DEL", key)] : [command],
     };
 

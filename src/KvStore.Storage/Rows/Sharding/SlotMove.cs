@@ -23,6 +23,12 @@ public sealed record SlotMove(string Id, string Source, string Target, SlotSet S
     /// <summary>On the source, its cluster time at the handover; 0 before, or if an older release logged it.</summary>
     public long HandedOverAtMs { get; init; }
 
+    /// <summary>
+    /// On the source, the target's data format once a handover has been tried; 0 before. From then on, no value is
+    /// created that the target could not store, because a move that is handed over cannot be canceled.
+    /// </summary>
+    public int TargetFormat { get; init; }
+
     /// <summary>The W3C <c>traceparent</c> of the move's spans; empty if it is not traced.</summary>
     public string TraceParent { get; init; } = "";
 
@@ -51,6 +57,7 @@ public sealed record SlotMove(string Id, string Source, string Target, SlotSet S
             SourceIndex = stored.SourceIndex,
             TimeShiftMs = stored.TimeShiftMs,
             HandedOverAtMs = stored.HandedOverAtMs,
+            TargetFormat = stored.TargetFormat,
             TraceParent = stored.TraceParent,
             IsInterrupted = stored.IsInterrupted,
         };
@@ -67,6 +74,7 @@ public sealed record SlotMove(string Id, string Source, string Target, SlotSet S
         SourceIndex = SourceIndex,
         TimeShiftMs = TimeShiftMs,
         HandedOverAtMs = HandedOverAtMs,
+        TargetFormat = TargetFormat,
         TraceParent = TraceParent,
         IsInterrupted = IsInterrupted,
     };

@@ -13,10 +13,12 @@ namespace KvStore.Storage;
 public sealed class JsonItem
 {
     private const int ItemBytes = 112; // With its place in a list.
+    private const int MaxSearches = 16;
 
     private readonly RedisJson? _document;
     private readonly long _part; // 0 unless this is a run.
-    private readonly int _storedCount;
+    private int _count; // With the slots of runs. Valid in a run, and once there are slots.
+    private bool _hasRuns;
     private JsonItem? _parent; // The array, the object or the run that has this slot.
     private ReadOnlyMemory<byte> _text; // Outdated if the item has changed and has slots. Empty in an unloaded run.
     private List<JsonItem>? _slots;
@@ -28,7 +30,7 @@ public sealed class JsonItem
         QuotedName = name;
         if (parent is not null && JsonParts.ReadReference(text.Span) is { } reference)
         {
-            (_part, _storedCount) = reference;
+            (_part, _count) = reference;
             Kind = parent.Kind;
         }
         else
@@ -50,7 +52,14 @@ public sealed class JsonItem
     public bool IsContainer => Kind is JsonValueKind.Array or JsonValueKind.Object;
 
     /// <summary>The number of an array's items or an object's members, for which no part is read.</summary>
-    public int Count => IsRun && _slots is null ? _storedCount : GetSlots().Sum(static slot => slot.Weight);
+    public int Count
+    {
+        get
+        {
+            _ = IsRun ? null : GetSlots();
+            return _count;
+        }
+    }
 
     /// <summary>The number of arrays and objects around the value.</summary>
     public int Depth => _parent is null ? -1 : _parent.Depth + (IsRun ? 0 : 1);
@@ -69,7 +78,7 @@ public sealed class JsonItem
 
     private bool IsRun => _part != 0;
 
-    private int Weight => IsRun ? Count : 1;
+    private int Weight => IsRun ? _count : 1;
 
     // The top and a run have only slots.
     private bool HasBrackets => IsContainer && !IsRun && this != _document?.Top;
@@ -80,6 +89,11 @@ public sealed class JsonItem
         get
         {
             var slots = GetSlots();
+            if (!_hasRuns)
+            {
+                return slots[index];
+            }
+
             Document.Charge(bytes: Math.Min(index, slots.Count));
             foreach (var slot in slots)
             {
@@ -134,6 +148,19 @@ public sealed class JsonItem
         return null;
     }
 
+    /// <summary>Returns a <see cref="Find"/> for a number of names. It may miss members that are added later.</summary>
+    public Func<ReadOnlyMemory<byte>, JsonItem?> PrepareToFind(int count)
+    {
+        if (count <= MaxSearches || Kind != JsonValueKind.Object)
+        {
+            return name => Find(name.Span);
+        }
+
+        Document.Charge(items: Count + count);
+        var members = Children.ToDictionary(member => member.QuotedName, KeyComparer.Instance);
+        return name => members.GetValueOrDefault(name);
+    }
+
     /// <summary>Returns the value as <see cref="JsonText"/>.</summary>
     /// <param name="expectedBytes">Its length, if that is known.</param>
     public ReadOnlyMemory<byte> ToText(int expectedBytes = 0)
@@ -182,9 +209,9 @@ public sealed class JsonItem
         var next = index < Count ? this[index] : null;
         var owner = next?._parent ?? FindLastRun();
         var slots = owner.GetSlots();
-        slots.InsertRange(
-            next is null ? slots.Count : slots.IndexOf(next), [.. texts.Select(text => owner.Adopt(default, text))]);
-        owner.MarkChanged();
+        JsonItem[] items = [.. texts.Select(text => owner.Adopt(default, text))];
+        slots.InsertRange(next is null ? slots.Count : slots.IndexOf(next), items);
+        owner.OnResized(items.Length);
     }
 
     /// <summary>Adds a member that an object lacks at its end. The caller checks its depth.</summary>
@@ -192,7 +219,7 @@ public sealed class JsonItem
     {
         var owner = FindLastRun();
         owner.GetSlots().Add(owner.Adopt(quotedName, text));
-        owner.MarkChanged();
+        owner.OnResized(1);
     }
 
     /// <summary>Removes a value that is not the root from its array or object.</summary>
@@ -200,7 +227,7 @@ public sealed class JsonItem
     {
         Document.Charge(items: 1, bytes: _parent!._slots!.Count);
         _parent._slots.Remove(this);
-        _parent.MarkChanged();
+        _parent.OnResized(-Weight);
         Detach();
     }
 
@@ -230,6 +257,7 @@ public sealed class JsonItem
         }
 
         _slots = kept;
+        _count = kept.Sum(static slot => slot.Weight);
     }
 
     /// <summary>Compares two values. The order of an object's members does not matter.</summary>
@@ -241,7 +269,8 @@ public sealed class JsonItem
             JsonValueKind.Array => Count == other.Count
                 && Children.Zip(other.Children).All(pair => pair.First.IsEqual(pair.Second, isSameNumber)),
             JsonValueKind.Object => Count == other.Count
-                && Children.All(member => other.Find(member.QuotedName.Span)?.IsEqual(member, isSameNumber) == true),
+                && other.PrepareToFind(Count) is var find
+                && Children.All(member => find(member.QuotedName)?.IsEqual(member, isSameNumber) == true),
             _ => _text.Span.SequenceEqual(other._text.Span),
         };
 
@@ -288,11 +317,15 @@ public sealed class JsonItem
         var rest = HasBrackets ? _text[1..^1] : Load();
         Document.Charge(bytes: rest.Length);
         _slots = [];
+        (_count, _hasRuns) = (0, false);
         while (!rest.IsEmpty)
         {
             Document.Charge(items: 1, memoryBytes: ItemBytes);
             var (valueStart, end) = JsonText.MeasureSlot(rest.Span);
-            _slots.Add(new JsonItem(_document, this, rest[..Math.Max(valueStart - 1, 0)], rest[valueStart..end]));
+            var slot = new JsonItem(_document, this, rest[..Math.Max(valueStart - 1, 0)], rest[valueStart..end]);
+            _slots.Add(slot);
+            _count += slot.Weight;
+            _hasRuns |= slot.IsRun;
             rest = rest[Math.Min(end + 1, rest.Length)..];
         }
 
@@ -306,6 +339,15 @@ public sealed class JsonItem
         Document.CountAdded(name.Length + text.Length);
         Document.Charge(memoryBytes: ItemBytes);
         return new JsonItem(_document, this, name, text);
+    }
+
+    private void OnResized(int addedCount)
+    {
+        MarkChanged();
+        for (var item = this; item is not null; item = item.IsRun ? item._parent : null)
+        {
+            item._count += addedCount;
+        }
     }
 
     private void MarkChanged()
@@ -365,7 +407,7 @@ public sealed class JsonItem
         }
         else if (IsRun)
         {
-            JsonParts.WriteReference(_part, _storedCount, output);
+            JsonParts.WriteReference(_part, _count, output);
         }
         else if (IsChanged && _slots is not null)
         {

@@ -49,14 +49,18 @@ internal sealed class JsonParts(StoredCollection collection)
     }
 
     /// <summary>Writes stored text with the parts in place of its references.</summary>
+    /// <param name="neededBytes">The output is wrong from here on, because no further parts are read.</param>
     public static void Expand(
-        ReadOnlySpan<byte> text, Func<long, ReadOnlyMemory<byte>> readPart, IBufferWriter<byte> output)
+        ReadOnlySpan<byte> text,
+        Func<long, ReadOnlyMemory<byte>> readPart,
+        ArrayBufferWriter<byte> output,
+        int neededBytes = int.MaxValue)
     {
         RuntimeHelpers.EnsureSufficientExecutionStack(); // A damaged part could refer to itself.
-        while (text.IndexOf(Marker) is >= 0 and var start)
+        while (output.WrittenCount < neededBytes && text.IndexOf(Marker) is >= 0 and var start)
         {
             output.Write(text[..start]);
-            Expand(readPart(ReadReference(text[start..], out var length).Number).Span, readPart, output);
+            Expand(readPart(ReadReference(text[start..], out var length).Number).Span, readPart, output, neededBytes);
             text = text[(start + length)..];
         }
 

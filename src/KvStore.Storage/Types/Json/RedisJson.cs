@@ -62,6 +62,15 @@ public sealed class RedisJson
     /// <summary>Returns the whole text, without looking at its structure.</summary>
     public ReadOnlyMemory<byte> Read() => Top.ToText(_collection.Metadata.StringBytes);
 
+    /// <summary>Returns a range of the stored text, for which no later part is read.</summary>
+    public ReadOnlyMemory<byte> Read(int offset, int length)
+    {
+        Transaction.Budget.RequireDedicatedThreadIfLarge(offset + length);
+        var output = new ArrayBufferWriter<byte>();
+        JsonParts.Expand(_collection.Metadata.JsonRoot.Span, Parts.Read, output, offset + length);
+        return output.WrittenMemory.Slice(offset, length);
+    }
+
     /// <summary>Replaces the whole value. Earlier items no longer belong to the document.</summary>
     public void SetRoot(JsonText value)
     {

@@ -119,6 +119,11 @@ public sealed class JsonCommandTests
             JSON.NUMMULTBY k .f 2 → 5.0
             JSON.NUMPOWBY k .n 3 → 27
             JSON.NUMINCRBY k $.* 9223372036854775807 → ERR numeric overflow
+            JSON.SET u $ 9223372036854775808 → OK
+            JSON.NUMINCRBY u . 1 → 9223372036854775809
+            JSON.NUMMULTBY u . 18446744073709551615 → ERR numeric overflow
+            JSON.NUMINCRBY u . -2 → 9223372036854775807
+            JSON.SET u ` ` null → ERR invalid JSON path at position 2: expected a name, '.' or '['
             JSON.NUMMULTBY k .f 1e308 → ERR result is not a number
             JSON.NUMINCRBY k .s 1 → ERR Path does not exist or does not contains a number
             JSON.NUMINCRBY none $ 1 → ERR could not perform this operation on a key that doesn't exist

@@ -41,7 +41,7 @@ internal ref struct JsonPathParser(ReadOnlySpan<byte> text)
         var parser = new JsonPathParser(text) { _rest = isLegacy ? text : text[1..] };
         var selectors = parser.ReadSelectors();
         parser.SkipSpaces();
-        return parser._rest.IsEmpty && !text.IsEmpty
+        return parser._rest.IsEmpty && !(isLegacy && selectors is [])
             ? new JsonPath(selectors, isLegacy)
             : throw parser.Expected(selectors is [] ? "a name, '.' or '['" : "'.' or '['");
     }

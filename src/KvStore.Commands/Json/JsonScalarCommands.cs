@@ -11,18 +11,18 @@ internal static class JsonScalarCommands
 {
     public static DataCommand[] All { get; } =
     [
-        DeclareArithmetic("json.numincrby", static (a, b) => (Int128)a + b, static (a, b) => a + b),
-        DeclareArithmetic("json.nummultby", static (a, b) => (Int128)a * b, static (a, b) => a * b),
+        DeclareArithmetic("json.numincrby", static (a, b) => a + b, static (a, b) => a + b),
+        DeclareArithmetic("json.nummultby", Multiply, static (a, b) => a * b),
         DeclareArithmetic("json.numpowby", Power, Math.Pow),
         DeclareWrite("json.strappend", arity: -3, addsData: true, Append),
         DeclareWrite("json.toggle", arity: 3, addsData: false, Toggle),
     ];
 
     /// <summary>Declares a command of the form <c>JSON.NUMINCRBY key path number</c>.</summary>
-    /// <param name="exact">The operation on two integers. Its result must fit into 64 bits.</param>
+    /// <param name="exact">The operation on two integers. The result has 64 bits, unsigned only if one is.</param>
     /// <param name="rounded">The operation if either number is not an integer.</param>
     private static DataCommand DeclareArithmetic(
-        string name, Func<long, long, Int128> exact, Func<double, double, double> rounded) =>
+        string name, Func<Int128, Int128, Int128> exact, Func<double, double, double> rounded) =>
         DeclareWrite(name, arity: 4, addsData: false, (txn, request) =>
         {
             var path = request.GetPath(txn, 2);
@@ -49,14 +49,17 @@ internal static class JsonScalarCommands
     private static byte[] Calculate(
         ReadOnlySpan<byte> a,
         ReadOnlySpan<byte> b,
-        Func<long, long, Int128> exact,
+        Func<Int128, Int128, Int128> exact,
         Func<double, double, double> rounded)
     {
-        if (JsonNumber.AsInt64(a) is { } first && JsonNumber.AsInt64(b) is { } second)
+        if (JsonNumber.IsInteger(a) && JsonNumber.IsInteger(b))
         {
+            var first = Int128.Parse(a, CultureInfo.InvariantCulture);
+            var second = Int128.Parse(b, CultureInfo.InvariantCulture);
+            var max = Int128.Max(first, second) > long.MaxValue ? ulong.MaxValue : long.MaxValue;
             var integer = exact(first, second);
-            CommandException.ThrowIf(integer < long.MinValue || integer > long.MaxValue, "ERR numeric overflow");
-            return Encoding.ASCII.GetBytes(((long)integer).ToString(CultureInfo.InvariantCulture));
+            CommandException.ThrowIf(integer < long.MinValue || integer > max, "ERR numeric overflow");
+            return Encoding.ASCII.GetBytes(integer.ToString(CultureInfo.InvariantCulture));
         }
 
         var result = rounded(JsonNumber.ToDouble(a), JsonNumber.ToDouble(b));
@@ -65,10 +68,12 @@ internal static class JsonScalarCommands
             : throw new CommandException("ERR result is not a number");
     }
 
+    private static Int128 Multiply(Int128 a, Int128 b) => Int128.CreateSaturating((BigInteger)a * b);
+
     // Beyond an exponent of 64, only its parity tells the result, or whether that overflows.
-    private static Int128 Power(long number, long exponent) => exponent < 0
+    private static Int128 Power(Int128 number, Int128 exponent) => exponent < 0
         ? Int128.MaxValue
-        : Int128.CreateSaturating(BigInteger.Pow(number, (int)Math.Min(exponent, 64 + (exponent % 2))));
+        : Int128.CreateSaturating(BigInteger.Pow(number, (int)Int128.Min(exponent, 64 + (exponent % 2))));
 
     private static Reply ToResp2(RedisJson document, JsonPath path, ReadOnlyMemory<byte>?[] results)
     {

@@ -115,7 +115,9 @@ internal sealed class SlotExporter(MoveContext context)
     public async Task<ShardResponse> HandlePullAsync(SlotMove pulled, ShardRequest request)
     {
         var response = await AnswerPullAsync(pulled, request);
-        if (response.IsHandedOver || CanStore(request, response))
+        var isRefused = response.Status == Outcome.Refused
+            || response.Rows?.Keys.Any(key => key.Type.FirstFormat > request.Format) == true;
+        if (response.IsHandedOver || !isRefused)
         {
             return response;
         }
@@ -123,9 +125,6 @@ internal sealed class SlotExporter(MoveContext context)
         var reason = $"The slots have JSON documents. Upgrade all nodes of {pulled.Target}, and run the command again.";
         return new ShardResponse { Status = await CancelAsync(pulled.Id, reason) ? Outcome.Canceled : Outcome.Lost };
     }
-
-    private static bool CanStore(ShardRequest target, ShardResponse response) =>
-        response.Rows?.Keys.Any(key => key.Type.NeedsLaterFormat(target.Format)) != true;
 
     private async Task<ShardResponse> AnswerPullAsync(SlotMove pulled, ShardRequest request)
     {
@@ -159,7 +158,7 @@ internal sealed class SlotExporter(MoveContext context)
         }
 
         Snapshot.KeepLogAfter(pulled.SourceIndex);
-        var changes = await ReadChangesAsync(pulled);
+        var changes = await ReadChangesAsync(pulled, request.Format);
         return (pulled.Phase, move.Phase) is (MovePhase.TakingOver, MovePhase.Exporting)
             ? await TryHandOverAsync(move, pulled, request, changes)
             : changes;
@@ -185,13 +184,13 @@ internal sealed class SlotExporter(MoveContext context)
         move = (await context.ReplaceAsync(move, attempt)).Move!;
         var lastIndex = await context.Loop.QueryAsync(static replica => replica.Raft.ApplicableIndex);
         var rest = changes;
-        while (rest.Status == Outcome.Ok && CanStore(request, rest) && rest.Index < lastIndex && restBytes <= maxBytes)
+        while (rest.Status == Outcome.Ok && rest.Index < lastIndex && restBytes <= maxBytes)
         {
-            rest = await ReadChangesAsync(pulled with { SourceIndex = rest.Index });
+            rest = await ReadChangesAsync(pulled with { SourceIndex = rest.Index }, request.Format);
             restBytes += rest.CalculateSize();
         }
 
-        if (rest.Status != Outcome.Ok || !CanStore(request, rest))
+        if (rest.Status != Outcome.Ok)
         {
             return rest;
         }
@@ -213,7 +212,7 @@ internal sealed class SlotExporter(MoveContext context)
         }
 
         context.Log.SlotsHandedOver(move.Slots, move.Target);
-        return await ReadChangesAsync(pulled);
+        return await ReadChangesAsync(pulled, request.Format);
 
         void HandOver(Transaction txn, SlotMap map)
         {
@@ -249,7 +248,7 @@ internal sealed class SlotExporter(MoveContext context)
         }
     }
 
-    private async Task<ShardResponse> ReadChangesAsync(SlotMove pulled)
+    private async Task<ShardResponse> ReadChangesAsync(SlotMove pulled, int targetFormat)
     {
         var (catalog, log) = await context.Loop.QueryAsync(replica => (
             context.GetCommittedCatalog(),
@@ -280,6 +279,12 @@ internal sealed class SlotExporter(MoveContext context)
             }
 
             changes.Add(entry);
+        }
+
+        // After the handover, the same entries can be cut into other pages, so their net effect does not tell.
+        if (!isHandedOver && changes.FirstFormat > targetFormat)
+        {
+            return new ShardResponse { Status = Outcome.Refused };
         }
 
         // No entry after the handover concerns the slots.

@@ -22,7 +22,7 @@ public static class DataTypeExtensions
         /// <summary>Whether elements can have TTLs of their own.</summary>
         public bool HasFieldExpiry => type == DataType.Hash;
 
-        /// <summary>Whether a node that knows only a data format could not store the type.</summary>
-        public bool NeedsLaterFormat(int format) => type == DataType.Json && format < FormatVersions.Json;
+        /// <summary>The first data format that has the type; 0 if all have it.</summary>
+        public int FirstFormat => type == DataType.Json ? FormatVersions.Json : 0;
     }
 }

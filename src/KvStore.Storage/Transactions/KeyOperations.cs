@@ -198,9 +198,9 @@ public static class KeyOperations
     /// <exception cref="ExecutionAbortedException">A node of the cluster could not read the key.</exception>
     internal static void ThrowIfTooNew(this Transaction txn, DataType type)
     {
-        if (type.NeedsLaterFormat(txn.Source.Format)
+        if (type.FirstFormat > txn.Source.Format
             || (txn.Catalog.Slots?.Move is { IsExport: true, TargetFormat: > 0 and var format }
-                && type.NeedsLaterFormat(format)))
+                && type.FirstFormat > format))
         {
             throw new ExecutionAbortedException(
                 "ERR JSON documents need all nodes to be upgraded first. Nothing was changed.");

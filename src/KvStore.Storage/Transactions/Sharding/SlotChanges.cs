@@ -12,6 +12,9 @@ public sealed class SlotChanges(SlotSet slots, DatabaseCatalog catalog)
     private readonly Dictionary<ByteString, List<MovedElement>> _elements = [];
     private readonly SlotRows _others = new();
 
+    /// <summary>The first data format that has the types of all writes, even of those that were overwritten.</summary>
+    public int FirstFormat { get; private set; }
+
     /// <summary>Returns whether an entry writes a key of the slots.</summary>
     public bool Concerns(Entry entry) => entry.GetKeyRows().Any(row => slots.Contains(HashSlot.OfStored(row.Key.Span)));
 
@@ -32,6 +35,7 @@ public sealed class SlotChanges(SlotSet slots, DatabaseCatalog catalog)
             }
 
             _keys[key] = row;
+            FirstFormat = Math.Max(FirstFormat, row.Type.FirstFormat);
             foreach (var (number, id) in MovedRows.GetCollectionIds(row).Index())
             {
                 _elements.TryAdd(id, []);

@@ -151,7 +151,8 @@ public sealed class JsonItem
     /// <summary>Returns a <see cref="Find"/> for a number of names. It may miss members that are added later.</summary>
     public Func<ReadOnlyMemory<byte>, JsonItem?> PrepareToFind(int count)
     {
-        if (count <= MaxSearches || Kind != JsonValueKind.Object)
+        // An index needs every member in memory, whereas a search splits only the runs that have the name.
+        if (count <= MaxSearches || Kind != JsonValueKind.Object || (long)count * count < Count)
         {
             return name => Find(name.Span);
         }

@@ -45,13 +45,16 @@ public sealed class SnapshotSendTests
         Assert.Equal(isResumed, transfer.TryResume(peer, new PartialSnapshot(Id: 7, ReceivedCount)));
     }
 
-    /// <summary>Seed 89004494: late duplicates kept alive a transfer that had lost a chunk.</summary>
+    /// <summary>Seeds 89004494 and 921007157: late duplicates kept alive a transfer that had lost a chunk.</summary>
     [Theory]
-    [InlineData(0, true)]
-    [InlineData(1, false)]
-    public void Only_a_response_that_advances_the_transfer_ends_a_stall(int receivedChunks, bool isSuspended)
+    [InlineData(0, SentCount, true)]
+    [InlineData(0, ReceivedCount + 2, true)]
+    [InlineData(1, SentCount, false)]
+    public void Only_a_response_that_advances_the_transfer_ends_a_stall(
+        int receivedChunks, int sentCount, bool isSuspended)
     {
         var (transfer, peer) = CreateSender(runSeconds: 10, outageSeconds: 10);
+        peer.Snapshot!.NextChunkNumber = sentCount;
 
         transfer.HandleSnapshotResponse(peer, new SnapshotResponse(Index: 1, ReceivedCount + receivedChunks));
         transfer.CheckTransfers();

@@ -33,7 +33,7 @@ internal sealed class SnapshotProgress(World world)
             transfer.AdvancedAt = world.Time.Now;
         }
 
-        // The sender's chunk number would not do: it grows after a lost chunk, until the window is full.
+        // The sender's chunk number would not do: it counts lost chunks too.
         if (receiver.NextChunkNumber != transfer.NextChunkNumber)
         {
             transfer.NextChunkNumber = receiver.NextChunkNumber;

@@ -81,19 +81,20 @@ internal sealed class SnapshotTransfer(RaftState state)
     }
 
     /// <summary>
-    /// Sends up to two more chunks for each response, so that their number grows as in TCP slow start until it fills
-    /// the peer's window.
+    /// Sends up to two more chunks for each response that confirms one, so that their number grows as in TCP slow start
+    /// until it fills the peer's window. Any other response is late or follows a loss, and must not hide a stall.
     /// </summary>
     public void HandleSnapshotResponse(Peer peer, SnapshotResponse response)
     {
         if (peer.Snapshot is not { IsSuspended: false } snapshot
             || response.Index != snapshot.Index
+            || response.NextChunkNumber <= snapshot.ReceivedChunkCount
             || response.NextChunkNumber > snapshot.NextChunkNumber)
         {
             return;
         }
 
-        snapshot.ReceivedChunkCount = Math.Max(snapshot.ReceivedChunkCount, response.NextChunkNumber);
+        snapshot.ReceivedChunkCount = response.NextChunkNumber;
         peer.Link.OnAcknowledged(response.NextChunkNumber - 1, state.Now);
         var window = state.GetWindowBytes(peer) / state.Options.Limits.MaxMessageBytes;
         var end = Math.Min(snapshot.NextChunkNumber + 2, response.NextChunkNumber + window);

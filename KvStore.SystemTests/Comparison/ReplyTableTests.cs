@@ -89,7 +89,8 @@ public sealed class ReplyTableTests
             "delifeq", "commandlog", "client capa",
         ];
         var commands = BuiltInCommands.Table.All
-            .Where(command => !notInRedis.Contains(command.Name) && !command.Categories.HasFlag(AclCategories.Json))
+            .Where(command => !notInRedis.Contains(command.Name))
+            .Where(command => !command.Name.StartsWith("json.", StringComparison.Ordinal))
             .SelectMany(command =>
                 command.Subcommands is []
                     ? [command.Name]

@@ -225,10 +225,11 @@ public sealed class SlotMoveClockTests : SlotMoveTestBase
         await GetClock(shard).StepAsync(TimeSpan.FromHours(-2), shard.Nodes.Leader);
     }
 
-    private Task RestartAheadAsync(TestShard shard)
+    private async Task RestartAheadAsync(TestShard shard)
     {
+        await shard.Nodes.StopAllAsync(); // A running leader would log a step, and keep its cluster time.
         GetClock(shard).Offset += TimeSpan.FromHours(2);
-        return shard.RestartAsync(shard == Source ? [Source] : [Source, Target]);
+        await shard.RestartAsync(shard == Source ? [Source] : [Source, Target]);
     }
 
     private SteppingClock GetClock(TestShard shard) => shard == Source ? _sourceClock : _targetClock;

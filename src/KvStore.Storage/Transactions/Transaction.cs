@@ -35,6 +35,7 @@ public sealed class Transaction(KeySource source)
     private DataGrowth _growth;
     private LazyFreeing? _lazyFreeing;
     private EntryBuilder _writes;
+    private Dictionary<IModifiedCollection, List<ReadOnlyMemory<byte>>>? _changedFields;
     private OpenCollections _collections;
     private MetadataCache _metadata;
     private Stack<WriteSet<Row>>? _spareWriteSets; // Null until the transaction is reused.
@@ -213,6 +214,9 @@ public sealed class Transaction(KeySource source)
         SlotChange != SlotChange.None ? default : _startCatalog.KeyspaceEvents ?? source.DefaultKeyspaceEvents;
 
     // The catalog changes so rarely that every transaction simply conflicts with a change.
+    /// <summary>The fields for the next keyspace event of each hash.</summary>
+    internal Dictionary<IModifiedCollection, List<ReadOnlyMemory<byte>>> ChangedFields => _changedFields ??= [];
+
     private bool IsCatalogCurrent => source.Catalog == _startCatalog;
 
     /// <summary>Starts the transaction, discarding the reads and writes of any earlier use.</summary>
@@ -284,6 +288,7 @@ public sealed class Transaction(KeySource source)
         _lazyFreeing = null;
         _writes.Clear();
         _metadata.BeginTransaction();
+        _changedFields = null;
         _modifiedCollections?.Clear();
         CloseTrees();
     }

@@ -23,9 +23,9 @@ public sealed class StoredCollection(
 
     private const int SampledElements = 16;
 
+    private readonly DataType _type = kind.Code; // Most commands create an instance, and this needs no extra word.
     private OrderedRows? _rows;
     private bool _isModified;
-    private List<ReadOnlyMemory<byte>>? _changedFields;
 
     internal Transaction Transaction => txn;
 
@@ -41,6 +41,8 @@ public sealed class StoredCollection(
     /// The element rows, for reading. Write them with <see cref="PutRow"/> and <see cref="RemoveRow"/>.
     /// </summary>
     public OrderedRows Rows => _rows ??= OpenRows(metadata.Id);
+
+    private ValueKind Kind => ValueKind.Of(_type);
 
     /// <summary>Opens the collection under a key.</summary>
     /// <returns>Null if the key does not exist.</returns>
@@ -213,7 +215,7 @@ public sealed class StoredCollection(
     public long EstimateElementBytes()
     {
         var sizes = Rows.ScanUncharged(KeyRange.All, limit: Math.Min(Count, SampledElements))
-            .Select(row => KeySize.OverheadBytes + kind.MeasureElement(row))
+            .Select(row => KeySize.OverheadBytes + Kind.MeasureElement(row))
             .Order()
             .ToList();
 
@@ -236,8 +238,8 @@ public sealed class StoredCollection(
     {
         if (txn.RecordsFields)
         {
-            _changedFields ??= [];
-            _changedFields.Add(name);
+            txn.ChangedFields.TryAdd(this, []);
+            txn.ChangedFields[this].Add(name);
         }
     }
 
@@ -255,13 +257,13 @@ public sealed class StoredCollection(
         }
 
         Save();
+        var fields = txn.RecordsFields && txn.ChangedFields.Remove(this, out var changed) ? changed : null;
         foreach (var name in names)
         {
-            txn.Notify(kind.EventClass, name, key, _changedFields);
+            txn.Notify(Kind.EventClass, name, key, fields);
         }
 
-        _changedFields = null;
-        if (Count == 0 && !kind.MayBeEmpty)
+        if (Count == 0 && !Kind.MayBeEmpty)
         {
             txn.Notify(KeyspaceEventFlags.Generic, "del", key);
         }
@@ -292,7 +294,7 @@ public sealed class StoredCollection(
             return;
         }
 
-        Invariant.Check(!kind.Code.IsInline, $"A {kind.Name} is saved as a collection.");
+        Invariant.Check(!_type.IsInline, $"A {Kind.Name} is saved as a collection.");
         _isModified = false;
         if (ReplacesKey)
         {
@@ -300,14 +302,14 @@ public sealed class StoredCollection(
             txn.DeleteElements(key.Span);
         }
 
-        if (Count > 0 || kind.MayBeEmpty)
+        if (Count > 0 || Kind.MayBeEmpty)
         {
             if ((!metadata.HasElementBytes || metadata.IsEstimateOutdated || Count == 0) && txn.Source.SupportsEviction)
             {
                 EstimateSize();
             }
 
-            txn.PutRow(key, metadata.Encode(), kind.Code, expiresAtMs, version);
+            txn.PutRow(key, metadata.Encode(), _type, expiresAtMs, version);
         }
         else
         {
@@ -318,8 +320,8 @@ public sealed class StoredCollection(
     // A new sample never raises an estimate, because one that is too high would evict other keys.
     private void EstimateSize()
     {
-        var isExact = Count <= SampledElements || kind is StringKind;
-        var bytes = kind is StringKind ? metadata.StringBytes : EstimateElementBytes();
+        var isExact = Count <= SampledElements || Kind is StringKind;
+        var bytes = Kind is StringKind ? metadata.StringBytes : EstimateElementBytes();
         metadata.ElementBytes = isExact || !metadata.HasElementBytes ? bytes : Math.Min(bytes, metadata.ElementBytes);
         metadata.EstimatedCount = isExact ? 0 : Count;
     }

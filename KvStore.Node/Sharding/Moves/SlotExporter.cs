@@ -281,7 +281,7 @@ internal sealed class SlotExporter(MoveContext context)
             changes.Add(entry);
         }
 
-        // After the handover, the same entries can be cut into other pages, so their net effect does not tell.
+        // Even a document that was deleted again counts: after the handover, a page could end before its deletion.
         if (!isHandedOver && changes.FirstFormat > targetFormat)
         {
             return new ShardResponse { Status = Outcome.Refused };

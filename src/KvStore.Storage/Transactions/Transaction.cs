@@ -213,10 +213,10 @@ public sealed class Transaction(KeySource source)
     private KeyspaceEventFlags EventFlags =>
         SlotChange != SlotChange.None ? default : _startCatalog.KeyspaceEvents ?? source.DefaultKeyspaceEvents;
 
-    // The catalog changes so rarely that every transaction simply conflicts with a change.
     /// <summary>The fields for the next keyspace event of each hash.</summary>
     internal Dictionary<IModifiedCollection, List<ReadOnlyMemory<byte>>> ChangedFields => _changedFields ??= [];
 
+    // The catalog changes so rarely that every transaction simply conflicts with a change.
     private bool IsCatalogCurrent => source.Catalog == _startCatalog;
 
     /// <summary>Starts the transaction, discarding the reads and writes of any earlier use.</summary>

@@ -23,7 +23,7 @@ public sealed class StoredCollection(
 
     private const int SampledElements = 16;
 
-    private readonly DataType _type = kind.Code; // Most commands create an instance, and this needs no extra word.
+    private readonly DataType _type = kind.Code; // Unlike a reference, it fits beside the flags.
     private OrderedRows? _rows;
     private bool _isModified;
 

@@ -1,8 +1,8 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// What the commands for keys of any type need to know about one type. The class is closed, so the compiler lists every
-/// switch that a new type has to extend.
+/// What the commands for keys of any type need to know about one type. The class is closed, so the compiler lists each
+/// switch over kinds that lacks a new type. It does not check <see cref="Of"/>.
 /// </summary>
 /// <remarks>
 /// Every type but an inline string is stored as a <see cref="StoredCollection"/>. Copying, deleting, moving, evicting

@@ -81,10 +81,13 @@ public sealed class CrashRoundTests(CrashFixture fixture, ITestOutputHelper outp
         var writers = WriteWorkload.Start(Cluster, $"round-{seed}-", seed);
         var history = new LinearizabilityWorkload(Cluster, $"history-{seed}-", seed);
         var expiries = new ExpiryWorkload(fixture.Proxy!, $"expiry-{seed}-", seed);
+        var documents = new DocumentWorkload(fixture.Proxy!, $"document-{seed}");
         await using (writers)
         await using (history)
         await using (expiries)
+        await using (documents)
         {
+            await documents.StartAsync();
             expiries.Start();
             history.Start();
             history.StartReaders(fixture.Proxy!.ReaderPort);
@@ -115,9 +118,11 @@ public sealed class CrashRoundTests(CrashFixture fixture, ITestOutputHelper outp
         output.WriteLine(string.Join(", ", writers.Writes.CountBy(write => write.Outcome)));
         output.WriteLine(history.Summary);
         output.WriteLine(expiries.Summary);
+        output.WriteLine(documents.Summary);
         Assert.Empty(history.FindViolations());
         Assert.Empty(expiries.FindViolations());
         await writers.AssertDurableAsync(Cluster.Nodes);
+        await documents.AssertDurableAsync(Cluster.Nodes);
         await AssertExpiredAsync([.. writers.Writes.Where(write => write.ExpiresSoon).Select(write => write.Key)]);
         fixture.CompleteRound();
     }

@@ -271,6 +271,44 @@ public sealed class JsonCommandTests
         Assert.Equal(0, upgrading.CountRows());
     }
 
+    [Theory]
+    [InlineData(MovePhase.Exporting, 0, true)] // The move can still be canceled.
+    [InlineData(MovePhase.Exporting, FormatVersions.Json - 1, false)]
+    [InlineData(MovePhase.HandedOver, FormatVersions.Json - 1, false)]
+    [InlineData(MovePhase.HandedOver, FormatVersions.Json, true)]
+    [InlineData(MovePhase.Deleting, FormatVersions.Json - 1, true)]
+    public void No_document_is_created_during_a_handover_to_a_shard_that_could_not_read_it(
+        MovePhase phase, int targetFormat, bool isCreated)
+    {
+        using var store = new CommandHarness();
+        var map = new SlotMap("map", "shard1", [new(0, 16_383, "shard1")]);
+        var move = new SlotMove("move", "shard1", "shard2", new SlotSet(slot => slot > 8_191), 1, phase);
+        store.Write(txn => txn.TryAssignSlots(map));
+        store.Write(txn => txn.PutSlots(map with { Move = move with { TargetFormat = targetFormat } }));
+        store.Reopen();
+
+        Assert.Contains(isCreated ? "+OK" : "need all nodes to be upgraded", store.Run("JSON.SET", "b", "$", "1"));
+        Assert.Equal(isCreated ? ":1" : ":0", store.Run("EXISTS", "b"));
+    }
+
+    [Fact]
+    public void The_changes_of_a_move_need_the_format_of_a_document_that_was_overwritten()
+    {
+        using var store = new CommandHarness();
+        var changes = new SlotChanges(new SlotSet(slot => slot > 8_191), store.BeginTransaction().Catalog);
+        void Add(params string[] command)
+        {
+            store.Run(command);
+            changes.Add(store.LastEntry!);
+        }
+
+        Add("JSON.SET", "b", "$", "1"); // Its slot stays.
+        Assert.Equal(0, changes.FirstFormat);
+        Add("JSON.SET", "a", "$", "1");
+        Add("SET", "a", "text");
+        Assert.Equal(FormatVersions.Json, changes.FirstFormat);
+    }
+
     private static string Describe(Reply reply) => reply.Kind switch
     {
         ReplyKind.Null => "nil",

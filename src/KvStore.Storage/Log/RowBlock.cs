@@ -59,7 +59,8 @@ internal sealed class RowBlock
             var valueStart = keyStart + BinaryPrimitives.ReadInt32LittleEndian(bytes[start..]);
             var expiresAtMs = BinaryPrimitives.ReadInt64LittleEndian(bytes[(start + sizeof(int))..]);
             var value = _bytes[valueStart..GetOffset(bytes, position + 1)];
-            return new StateRow(_bytes[keyStart..valueStart], 0, value, expiresAtMs, (DataType)bytes[keyStart - 1]);
+            var type = StateRow.DecodeType(bytes[keyStart - 1]);
+            return new StateRow(_bytes[keyStart..valueStart], 0, value, expiresAtMs, type);
         }
     }
 

@@ -40,7 +40,10 @@ public readonly record struct StateRow(
     internal static long DecodeExpiry(ReadOnlySpan<byte> row) =>
         BinaryPrimitives.ReadInt64BigEndian(row[sizeof(long)..]);
 
-    internal static DataType DecodeType(ReadOnlySpan<byte> row) => (DataType)row[HeaderBytes - 1];
+    internal static DataType DecodeType(ReadOnlySpan<byte> row) => DecodeType(row[HeaderBytes - 1]);
+
+    /// <summary>Returns the type that a byte stands for, in the state and in the log.</summary>
+    internal static DataType DecodeType(byte code) => (DataType)code;
 
     /// <summary>Returns where a scan from a key must start so that it skips the expiry index.</summary>
     internal static ReadOnlyMemory<byte> GetSeekKey(ReadOnlyMemory<byte> key) =>

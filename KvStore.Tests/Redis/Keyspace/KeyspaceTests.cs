@@ -107,6 +107,11 @@ public sealed class KeyspaceTests
 
         Assert.StartsWith("user:", store.Execute("RANDOMKEY").ToText(), StringComparison.Ordinal);
         Assert.InRange(store.RowsLoaded, 1, Keys / 5);
+
+        // With all keys in the cache, it needs only a few lookups.
+        store.Execute("KEYS", "*");
+        Assert.StartsWith("user:", store.Execute("RANDOMKEY").ToText(), StringComparison.Ordinal);
+        Assert.InRange(store.RowsRead, 1, 5);
     }
 
     [Fact]

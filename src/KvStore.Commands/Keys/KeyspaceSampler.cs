@@ -5,8 +5,8 @@ namespace KvStore.Commands;
 /// <summary>Chooses the key that <c>RANDOMKEY</c> returns.</summary>
 /// <remarks>
 /// A random rank gives a uniform choice, but finding it loads every earlier key that has not been counted yet. A large
-/// keyspace is therefore first narrowed down by bisection, which needs only a few seeks per step. Every key can be
-/// chosen, though keys in sparse parts of the keyspace are chosen more often.
+/// keyspace is therefore first narrowed down by bisection, which needs only a few seeks per step, to a part that is
+/// small or has been counted. Every key can be chosen, though those in sparse parts are chosen more often.
 /// </remarks>
 internal static class KeyspaceSampler
 {
@@ -26,7 +26,7 @@ internal static class KeyspaceSampler
         var all = keyspace.GetRange();
         var (range, count) = keyspace.RowCount <= MaxUniformKeys
             ? (all, keyspace.RowCount)
-            : ChooseSmallRange(keyspace.Rows, all, random);
+            : ChooseCountedRange(keyspace.Rows, all, random);
         var start = keyspace.Rows.Scan(range, skip: random.NextInt64(count), limit: 1)
             .Select(row => row.Key)
             .FirstOrDefault(all.Start);
@@ -38,11 +38,21 @@ internal static class KeyspaceSampler
             .FirstOrDefault();
     }
 
-    private static (KeyRange Range, long Count) ChooseSmallRange(OrderedRows rows, KeyRange range, Random random)
+    private static (KeyRange Range, long Count) ChooseCountedRange(OrderedRows rows, KeyRange range, Random random)
     {
         long count = MaxCountedKeys;
-        while (count == MaxCountedKeys && FindMiddle(rows, range) is { } middle)
+        while (count == MaxCountedKeys)
         {
+            if (rows.CountWithoutLoading(range) is { } exactCount)
+            {
+                return (range, exactCount);
+            }
+
+            if (FindMiddle(rows, range) is not { } middle)
+            {
+                break;
+            }
+
             var lower = range with { End = middle };
             var upper = range with { Start = middle };
             var lowerCount = rows.Count(lower, MaxCountedKeys);

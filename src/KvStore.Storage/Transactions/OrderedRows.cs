@@ -166,6 +166,15 @@ public sealed class OrderedRows
     /// <param name="limit">The count at which to stop, which also bounds the number of rows to be loaded.</param>
     public long Count(KeyRange range, long limit = long.MaxValue) => Walk(range, isReverse: false, limit).Skipped;
 
+    /// <summary>Counts the rows in a range like <see cref="Count"/>, or returns null if that needs the disk.</summary>
+    public long? CountWithoutLoading(KeyRange range)
+    {
+        _txn.Budget.ChargeLookup();
+        MergeWrites();
+        var walk = new RankWalk(range, isReverse: false, long.MaxValue);
+        return walk.TryRun(_tree) ? walk.Skipped : null;
+    }
+
     /// <summary>Adds or replaces a row. The key and the value are not copied and must not change.</summary>
     /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
     /// <param name="isNew">Whether the row is certain not to exist. See <see cref="Entry.CreatedElements"/>.</param>

@@ -204,6 +204,16 @@ public class ScriptTests : ScriptConformance
     };
 
     [Theory]
+    [InlineData("redis.call('INCR', 'n') return redis.call('INCR', 'n')", ":2")]
+    [InlineData("local n (function() n = redis.call('INCR', 'n') end)() return n", ":1")]
+    [InlineData("local c local function f() return c('INCR', 'n') end c = redis.call f() return f()", ":2")]
+    [InlineData("local n = select(2, pcall(redis.call, 'INCR', 'n')) return n", ":1")]
+    [InlineData("return setmetatable({}, {__index = function() return redis.call('INCR', 'n') end}).x", ":1")]
+    [InlineData("redis.pcall('INCR') return (pcall(function() redis.call('INCR') end)) or 0", ":0")]
+    public void A_call_takes_effect_and_raises_errors_whether_or_not_its_result_is_used(string script, string reply) =>
+        Assert.Equal(reply, Eval(script));
+
+    [Theory]
     [MemberData(nameof(Replies))]
     public void Replies_match_Redis(string script, string reply)
     {

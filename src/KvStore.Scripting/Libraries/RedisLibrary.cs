@@ -56,13 +56,12 @@ internal static class RedisLibrary
             _ when CreateRequest(call) is { } request => context.Execute(request),
             _ => Reply.Error("ERR Lua redis lib command arguments must be strings or integers"),
         };
-        var result = ReplyConverter.ToLua(context, reply);
         if (reply.Kind == ReplyKind.Error && raisesErrors)
         {
-            throw call.Raise(result);
+            throw call.Raise(ReplyConverter.ToLua(context, reply));
         }
 
-        return call.Return(result);
+        return call.AreResultsUnused ? call.Return() : call.Return(ReplyConverter.ToLua(context, reply));
     }
 
     private static int AclCheckCommand(LuaCall call)

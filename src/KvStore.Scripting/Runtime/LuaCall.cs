@@ -35,6 +35,10 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame, ScriptContex
     /// <summary>The name that the called function has in its library.</summary>
     public string FunctionName => State.GetCurrentFrame().Function.Name;
 
+    /// <summary>Whether the call is a statement of its own, so that nothing can use its results.</summary>
+    public bool AreResultsUnused => State.GetCallStackFrames() is [.., { Function: LuaClosure caller }, var callee]
+        && caller.Proto.Code[callee.CallerInstructionIndex] is { OpCode: OpCode.Call, C: 1 };
+
     private CallSite? Caller => CallSite.Find(State.GetCallStackFrames(), level: 1);
 
     /// <summary>Returns an argument, or nil if it is absent.</summary>

@@ -1,5 +1,6 @@
 using System.Buffers.Text;
 using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
 
 namespace KvStore.Resp;
 
@@ -12,9 +13,10 @@ public ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
     /// <summary>The maximum number of bytes that the protocol adds to the text of one reply or item.</summary>
     internal const int MaxFramingBytes = 32;
 
-    /// <summary>A longer bulk string is written by <see cref="WriteLarge"/>.</summary>
+    /// <summary>A longer bulk string is always written by <see cref="WriteLarge"/>.</summary>
     public const int MaxCopiedBytes = 2 << 20;
 
+    private const int MinSharedBytes = 256 << 10; // A copy of less costs less than the two further packets.
     private const int PieceBytes = 64 << 10;
     private const int CrLfBytes = 2;
     private const ushort CrLf = '\r' | ('\n' << 8); // Little-endian.
@@ -52,7 +54,7 @@ public ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
     /// <summary>Writes a reply and its items. The output has all of it only after <see cref="Commit"/>.</summary>
     public void Write(in Reply reply)
     {
-        if (reply.Text.Length > MaxCopiedBytes && reply.Kind == ReplyKind.Bulk)
+        if (reply.Text.Length > MinSharedBytes && reply.Kind == ReplyKind.Bulk && CanShare(reply.Text))
         {
             WriteLargeBulk(reply.Text);
             return;
@@ -102,6 +104,10 @@ public ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
         _buffer = default;
         _written = 0;
     }
+
+    // A shorter text can be a part of a request, whose buffer is reused. One that has an array to itself is not.
+    private static bool CanShare(ReadOnlyMemory<byte> text) => text.Length > MaxCopiedBytes
+        || (MemoryMarshal.TryGetArray(text, out var slice) && slice.Array!.Length == slice.Count);
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static int WriteHeader(Span<byte> buffer, ReplyKind kind, long number)
@@ -199,7 +205,7 @@ public ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
 
             // Nearly all items are bulk strings, which are written here without a call.
             ref readonly var item = ref items[i];
-            if (item.Kind == ReplyKind.Bulk && item.Text.Length <= MaxCopiedBytes)
+            if (item.Kind == ReplyKind.Bulk && item.Text.Length <= MinSharedBytes)
             {
                 var text = item.Text.Span;
                 Reserve(MaxFramingBytes + text.Length);

@@ -19,7 +19,8 @@ internal sealed class LogAppender(
     PendingWrites writes,
     ClusterTime clock)
 {
-    private const int MaxIdleBatchBytes = 1 << 20;
+    // The buffer grows by doubling, and an entry that is not split into fragments must not make it grow every time.
+    private const int MaxIdleBatchBytes = 2 * Limits.LargeBytes;
 
     private readonly RaftStatus _raft = raftNode.Status;
     private ArrayBufferWriter<byte> _batch = new(); // An encoded EntryBatch.

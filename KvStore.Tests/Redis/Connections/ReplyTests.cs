@@ -47,6 +47,22 @@ public sealed class ReplyTests
         static string CreateText(int number) => new('x', Math.Abs(number));
     }
 
+    [Theory]
+    [InlineData(1 << 10, 0, false)]
+    [InlineData(1 << 20, 0, true)]
+    [InlineData(1 << 20, 1, false)] // It could be a part of a request's buffer, which is reused.
+    [InlineData(3 << 20, 1, true)]
+    public void A_long_string_is_sent_from_where_it_is(int length, int offset, bool isShared)
+    {
+        ReadOnlyMemory<byte> text = Encoding.ASCII.GetBytes(new string('x', offset + length)).AsMemory(offset);
+        var output = new SharingWriter();
+
+        Reply.Array([text]).WriteTo(output, isResp3: false);
+
+        Assert.Equal(isShared ? length : 0, output.SharedBytes);
+        Assert.Equal($"*1\r\n${length}\r\n{new string('x', length)}\r\n", output.ToString());
+    }
+
     [Fact]
     public void The_size_limit_of_an_array_covers_items_at_every_depth()
     {
@@ -134,5 +150,26 @@ public sealed class ReplyTests
         var expected = $"*{Count}\r\n{string.Concat(Enumerable.Repeat("$2\r\nab\r\n", Count))}";
         Assert.Equal(expected, Encoding.ASCII.GetString(output.WrittenSpan));
         Assert.InRange(reply.EstimateMemoryBytes(), 0, expected.Length + 100);
+    }
+
+    private sealed class SharingWriter : IBufferWriter<byte>, ISharingWriter
+    {
+        private readonly ArrayBufferWriter<byte> _output = new();
+
+        public int SharedBytes { get; private set; }
+
+        public void WriteShared(ReadOnlyMemory<byte> bytes)
+        {
+            SharedBytes += bytes.Length;
+            _output.Write(bytes.Span);
+        }
+
+        public void Advance(int count) => _output.Advance(count);
+
+        public Memory<byte> GetMemory(int sizeHint = 0) => _output.GetMemory(sizeHint);
+
+        public Span<byte> GetSpan(int sizeHint = 0) => _output.GetSpan(sizeHint);
+
+        public override string ToString() => Encoding.ASCII.GetString(_output.WrittenSpan);
     }
 }

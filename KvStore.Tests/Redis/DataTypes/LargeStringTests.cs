@@ -47,6 +47,30 @@ public sealed class LargeStringTests
         Assert.InRange(store.EntryBytes, 1, MaxSmallEntryBytes);
     }
 
+    [Fact]
+    public void Setting_a_string_copies_it_once()
+    {
+        using var store = new CommandHarness();
+
+        store.Run("SET", "k", Large);
+
+        Assert.InRange(store.AllocatedBytes, Large.Length, 1.25 * Large.Length);
+    }
+
+    [Theory]
+    [InlineData("BITCOUNT k")]
+    [InlineData("BITPOS k 1")]
+    public void Scanning_a_changed_bitmap_does_not_copy_all_of_it(string command)
+    {
+        const int Bytes = 1 << 20;
+        using var store = new CommandHarness(cacheBytes: NodeStore.DefaultCacheBytes);
+        store.Run("SETBIT", "k", $"{(8 * Bytes) - 1}", "1");
+
+        store.Execute(command.Split(' '));
+
+        Assert.InRange(store.AllocatedBytes, 0, Bytes / 8);
+    }
+
     [Theory]
     [InlineData("STRLEN k")]
     [InlineData("EXISTS k")]

@@ -24,7 +24,7 @@ internal sealed class RowBlockBuilder
     {
         var builder = _reusable ?? new RowBlockBuilder();
         _reusable = null;
-        if (maxDataBytes > Limits.LargeBytes)
+        if (maxDataBytes > MaxReusedBytes)
         {
             // Growing by doubling would allocate up to four times the size.
             builder._bytes.GetSpan((int)maxDataBytes + ((maxRows + 1) * (RowBlock.HeaderBytes + sizeof(int))));

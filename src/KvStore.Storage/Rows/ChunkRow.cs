@@ -19,6 +19,8 @@ internal static class ChunkRow
 
     private const int NameBytes = 1 + sizeof(int);
 
+    private static readonly byte[] Zeros = new byte[PageBytes];
+
     /// <summary>Assembles a whole value outside a transaction.</summary>
     /// <param name="elements">All element rows of the string, in key order.</param>
     public static byte[] Assemble(CollectionMetadata metadata, IEnumerable<StateRow> elements)
@@ -54,10 +56,9 @@ internal static class ChunkRow
         }
 
         // A page is stored without its trailing zeros.
-        Span<byte> page = stackalloc byte[PageBytes];
-        value.CopyTo(page);
-        page[value.Length..].Clear();
-        CopyOverlap(number * PageBytes, page, offset, destination);
+        var start = number * PageBytes;
+        CopyOverlap(start, value, offset, destination);
+        CopyOverlap(start + value.Length, Zeros.AsSpan(value.Length), offset, destination);
     }
 
     public static byte[] CreateName(byte kind, int number)

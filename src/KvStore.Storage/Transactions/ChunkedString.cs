@@ -40,7 +40,8 @@ internal sealed class ChunkedString(Transaction txn, CollectionMetadata metadata
     }
 
     /// <summary>Returns a range of the string, and counts it toward the transaction's limits.</summary>
-    public ReadOnlyMemory<byte> Read(int offset, int count)
+    /// <param name="buffer">Receives the bytes unless one extent has them; null to allocate one then.</param>
+    public ReadOnlyMemory<byte> Read(int offset, int count, byte[]? buffer = null)
     {
         _txn.Budget.ChargeRead(count);
         var offsetInExtent = offset % ExtentBytes;
@@ -50,8 +51,8 @@ internal sealed class ChunkedString(Transaction txn, CollectionMetadata metadata
             return extent.Value.Slice(offsetInExtent, count);
         }
 
-        var bytes = new byte[count];
-        CopyTo(offset, bytes);
+        var bytes = (buffer ?? new byte[count]).AsMemory(0, count);
+        CopyTo(offset, bytes.Span);
         return bytes;
     }
 

@@ -76,12 +76,14 @@ public sealed class StoredString
     }
 
     /// <summary>Lazily reads a range like <see cref="Read"/>, in consecutive blocks of bounded size.</summary>
+    /// <returns>Blocks that are valid only until the next one is read.</returns>
     public IEnumerable<ReadOnlyMemory<byte>> ReadBlocks(int offset, int count)
     {
+        var buffer = _chunked?.Metadata.HasPages == true ? new byte[Math.Min(count, ChunkRow.ExtentBytes)] : null;
         for (var end = offset + count; offset < end; offset += count)
         {
             count = Math.Min(end - offset, ChunkRow.ExtentBytes - (offset % ChunkRow.ExtentBytes));
-            yield return Read(offset, count);
+            yield return _chunked?.Read(offset, count, buffer) ?? Read(offset, count);
         }
     }
 

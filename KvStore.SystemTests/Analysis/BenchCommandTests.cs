@@ -153,6 +153,29 @@ public sealed partial class BenchCommandTests : IDisposable
             csv.Skip(1).Select(line => line.Split(',')[0]));
     }
 
+    [Theory]
+    [InlineData("http", "etcd", 4)]
+    [InlineData("transfers", "Redis", 8)]
+    public async Task The_table_of_commands_compares_more_than_commands(string rows, string store, int expectedRows)
+    {
+        var csv = await RunBesideRedisAsync(new BenchSettings { Commands = true, Rows = rows, Keys = 1500 });
+
+        Assert.Equal(expectedRows, Regex.Count(csv, "\"KvStore\",1,"));
+        Assert.Equal(expectedRows, Regex.Count(csv, $"\"{store} [0-9.]+\",1,"));
+        Assert.True(File.Exists(Path.Combine(_directory.FullName, "workloads.png")));
+    }
+
+    [Theory]
+    [InlineData("sidekiq")]
+    [InlineData("celery")]
+    [InlineData("output-cache")]
+    public async Task An_application_completes_its_jobs_on_KvStore_and_on_Redis(string row)
+    {
+        var csv = await RunBesideRedisAsync(new BenchSettings { Rows = row });
+
+        Assert.Equal(2, Regex.Count(csv, $"\n{row},\"(KvStore|Redis [0-9.]+)\",1,"));
+    }
+
     [Fact]
     public async Task Every_reader_row_runs_and_neither_endpoint_returns_a_stale_value()
     {
@@ -262,6 +285,27 @@ public sealed partial class BenchCommandTests : IDisposable
         "^│ KvStore[^│]*│ +[0-9,]+ │ +[0-9.]+ │ +[0-9.]+ │ +(?<errors>[0-9,]+) │",
         RegexOptions.Multiline)]
     private static partial Regex TableRowRegex();
+
+    // Runs one short round of each selected workload, and returns the CSV, which lacks the rounds that have failed.
+    private async Task<string> RunBesideRedisAsync(BenchSettings selection)
+    {
+        var settings = selection with
+        {
+            Workloads = true,
+            Systems = "redis",
+            Followers = 2,
+            Connections = [4],
+            Seconds = 0.05,
+            Rounds = 1,
+            Output = _directory.FullName,
+        };
+        var (console, writer) = RecordedConsole.Create();
+
+        var exitCode = await new BenchCommand(console).RunAsync(settings, CancellationToken.None);
+
+        Assert.True(exitCode == 0, writer.ToString());
+        return await File.ReadAllTextAsync(Path.Combine(_directory.FullName, "workloads.csv"), TestRun.Token);
+    }
 
     // The nodes and their watchdogs are recognized by their working directories, which are under the tool's TMPDIR.
     private int CountNodeProcesses() => Process.GetProcesses().Count(process =>

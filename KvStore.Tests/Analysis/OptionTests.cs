@@ -27,6 +27,7 @@ public class OptionTests
         { "need --workloads", new BenchSettings { Rows = "get" } },
         { "--workloads", new BenchSettings { Workloads = true, Connections = [1, 50] } },
         { "--rows contains 'gte'", new BenchSettings { Workloads = true, Rows = "zrank,gte" } },
+        { "--rows contains 'http'", new BenchSettings { Workloads = true, Rows = "sidekiq,http" } },
         { "--systems contains 'etcd'", new BenchSettings { Workloads = true, Systems = "etcd" } },
         { "--baseline", new BenchSettings { Workloads = true, Baseline = "no-such-directory" } },
         { "--cache-size-mb", new BenchSettings { Workloads = true, CacheSizeMb = 0 } },
@@ -71,6 +72,7 @@ public class OptionTests
         Assert.Equal([2, 7], settings.Connections);
         Assert.Equal((true, 0.5, 5), (settings.Reads, settings.Seconds, settings.Rounds));
         Assert.Equal([50], workloads.Connections);
+        Assert.True((await BindAsync("--commands --rows http,transfers")).Direct);
         Assert.Equal(("get", 1.0, 3), (workloads.Rows, workloads.Seconds, workloads.Rounds));
         await Assert.ThrowsAsync<AnalysisException>(() => BindAsync("--rounds 0"));
 

@@ -1,4 +1,5 @@
 using KvStore.Benchmarks;
+using KvStore.Benchmarks.Stores;
 
 namespace KvStore.Tests.Analysis;
 
@@ -57,6 +58,53 @@ public class WorkloadTests
             Assert.Equal(workload.HasWrites, request.HasWrite);
             Assert.Equal(200 * workload.PipelineDepth, request.CommandCount);
         });
+    }
+
+    [Fact]
+    public void An_application_runs_only_if_it_is_named()
+    {
+        Assert.Empty(SelectApplications(rows: null));
+        Assert.Equal(["celery"], SelectApplications("get,celery"));
+
+        static IEnumerable<string> SelectApplications(string? rows)
+        {
+            var settings = new BenchSettings { Workloads = true, Rows = rows };
+            return settings.GetWorkloads()
+                .Where(workload => workload.Kind == WorkloadKind.Application && settings.IsSelected(workload.Id))
+                .Select(workload => workload.Id);
+        }
+    }
+
+    [Fact]
+    public void Every_row_of_commands_has_a_small_input_and_then_a_large_one()
+    {
+        var workloads = new BenchSettings { Commands = true, Keys = 100 }.GetWorkloads();
+
+        Assert.All(workloads.Chunk(2), pair =>
+        {
+            Assert.EndsWith(", small", pair[0].Title, StringComparison.Ordinal);
+            Assert.Equal(pair[0].Title.Replace(", small", ", large", StringComparison.Ordinal), pair[1].Title);
+        });
+    }
+
+    [Theory]
+    [InlineData(2, 6, 3.0)]
+    [InlineData(0, 6, null)]
+    [InlineData(2, 0, null)]
+    [InlineData(0, 0, null)]
+    public void Growth_is_unknown_if_a_CPU_time_was_too_short_to_measure(int smallUs, int largeUs, double? expected)
+    {
+        using var redis = new RedisReplicationGroup("redis-server", "Redis", followers: 0);
+        var workload = new Workload("get", "GET", _ => { });
+
+        Assert.Equal(expected, CreateResult(largeUs).GetGrowth(CreateResult(smallUs), SystemRole.Redis));
+
+        WorkloadResult CreateResult(double cpuUs)
+        {
+            var cell = new WorkloadCell(workload, new WorkloadSystem(SystemRole.Redis, redis));
+            cell.Rounds.Add(new Measurement(1, 1, 1, 1) { Usage = new ResourceUsage(cpuUs, FollowersCpuUs: 0) });
+            return new WorkloadResult(workload, [cell]);
+        }
     }
 
     [Fact]

@@ -122,8 +122,9 @@ internal sealed record BenchSettings : IToolSettings
         .Add<bool>(
             "--commands",
             "Like --workloads, but measure each family of commands on a small and a large input, through both "
-            + "endpoints and on the leader's port. --rows names families, and --keys is the large size. Default: "
-            + "1000000.",
+            + "endpoints and on the leader's port. It also measures the HTTP API alongside etcd, and import, export, "
+            + "backup and restore. --rows names families, such as hashes,http,transfers, and --keys is the large size. "
+            + "Default: 1000000.",
             (settings, value) => settings with { Commands = value, Workloads = value, Direct = value })
         .Add<bool>(
             "--reads",
@@ -234,10 +235,10 @@ internal sealed record BenchSettings : IToolSettings
             (settings, value) => settings with { Plot = value })
         .Add<string>(
             "--rows NAMES",
-            "With --workloads: the workloads to run, such as get,zrank,ycsb-a. With --large-data: the data sets, such "
-            + "as strings,hashes. With --eviction: hit-rates,writes. With --shards: set,hset,bullmq. With "
-            + "--readers, --distance or --background: the measurements. With --slow-disk or --failover: the faults. "
-            + "Default: all.",
+            "With --workloads: the workloads to run, such as get,zrank,ycsb-a; sidekiq, celery and output-cache run "
+            + "only if they are named. With --large-data: the data sets, such as strings,hashes. With --eviction: "
+            + "hit-rates,writes. With --shards: set,hset,bullmq. With --readers, --distance or --background: the "
+            + "measurements. With --slow-disk or --failover: the faults. Default: all.",
             (settings, value) => settings with { Rows = value })
         .Add<string>(
             "--systems NAMES",
@@ -274,8 +275,13 @@ internal sealed record BenchSettings : IToolSettings
 
     /// <summary>Returns the workloads from which <c>--rows</c> selects.</summary>
     public List<Workload> GetWorkloads() => Commands
-        ? CommandCatalog.Create(Keys)
-        : [.. WorkloadCatalog.Create(Keys, ValueBytes), .. NodeModules is null ? [] : WorkloadCatalog.JobQueues];
+        ? [.. CommandCatalog.Create(Keys), .. HttpWorkloads.Create(), .. TransferWorkloads.Create(this)]
+        :
+        [
+            .. WorkloadCatalog.Create(Keys, ValueBytes),
+            .. NodeModules is null ? [] : WorkloadCatalog.CreateBullMq(NodeModules),
+            .. Rows is null ? [] : WorkloadCatalog.Applications,
+        ];
 
     /// <summary>Returns the data sets from which <c>--rows</c> selects.</summary>
     public List<LargeDataSet> GetDataSets() => LargeDataSet.CreateAll(Keys, ValueBytes);

@@ -236,8 +236,8 @@ internal sealed class EvictionBenchmark(IAnsiConsole console, BenchSettings sett
         var count = 0L;
         while (settings.NodeModules is { } modules && !until.IsCompleted)
         {
-            await BullMqRound.RunAsync(cluster.RedisEndPoint.Port, "together", modules, cancellationToken);
-            count += BullMqRound.JobCount;
+            await ScriptRound.RunBullMqAsync(cluster.RedisEndPoint.Port, "together", modules, cancellationToken);
+            count += ScriptRound.BullMqJobs;
         }
 
         return count;

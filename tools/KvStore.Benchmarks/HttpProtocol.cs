@@ -26,7 +26,11 @@ internal sealed class HttpProtocol(string requestTemplate, string expectedField)
     private readonly byte[] _expectedField = Encoding.ASCII.GetBytes($"\"{expectedField}\":");
 
     /// <summary>Creates KvStore's local read, <c>GET /keys/{key}</c>.</summary>
-    public static HttpProtocol CreateRead() => new($"GET /keys/{KeyPlaceholder}{VersionAndHost}\r\n", "value");
+    public static HttpProtocol CreateRead() => CreateGet("/keys/", "value");
+
+    /// <summary>Creates a <c>GET</c> of a path that ends in "key" and the key's number, in ten digits.</summary>
+    public static HttpProtocol CreateGet(string pathPrefix, string expectedField) =>
+        new($"GET {pathPrefix}{KeyPlaceholder}{VersionAndHost}\r\n", expectedField);
 
     /// <summary>Creates KvStore's write, <c>POST /keys</c>, which returns 200 once it has reached its quorum.</summary>
     public static HttpProtocol CreateWrite(int valueBytes)

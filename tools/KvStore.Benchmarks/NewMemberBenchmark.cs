@@ -12,7 +12,6 @@ namespace KvStore.Benchmarks;
 internal sealed class NewMemberBenchmark(IAnsiConsole console, BenchSettings settings)
 {
     private const string RedisProgram = "redis-server";
-    private const string ToolProgram = "kvstore";
     private const int LoadConnections = 64;
 
     // Lets the spare node finish its startup, and the machine the work that the previous measurement has left.
@@ -29,7 +28,8 @@ internal sealed class NewMemberBenchmark(IAnsiConsole console, BenchSettings set
     /// <exception cref="AnalysisException">A store failed, or a new node's data differs from the leader's.</exception>
     public async Task RunAsync(CancellationToken cancellationToken)
     {
-        using ClusterList clusters = [new KvStoreCluster(maxDelayMs: 0, settings.Followers)];
+        var kvStore = new KvStoreCluster(maxDelayMs: 0, settings.Followers);
+        using ClusterList clusters = [kvStore];
         clusters.AddRange(CreateRedisPrimaries());
         foreach (var cluster in clusters)
         {
@@ -39,7 +39,7 @@ internal sealed class NewMemberBenchmark(IAnsiConsole console, BenchSettings set
         }
 
         var seconds = clusters.ConvertAll(_ => new List<double>());
-        var exports = ServerProcess.GetNameAndVersion(ToolProgram) is null ? null : new List<double>();
+        var exports = ExternalProgram.HasTool(kvStore) ? new List<double>() : null;
         for (var round = 1; round <= settings.Rounds; round++)
         {
             foreach (var (index, cluster) in clusters.Index())
@@ -47,18 +47,18 @@ internal sealed class NewMemberBenchmark(IAnsiConsole console, BenchSettings set
                 seconds[index].Add(await MeasureAsync(cluster, round, cancellationToken));
             }
 
-            exports?.Add(await MeasureExportAsync(clusters[0], cancellationToken));
+            exports?.Add(await MeasureExportAsync(kvStore, cancellationToken));
         }
 
         WriteTable(clusters, seconds);
         console.WriteLine(exports is null
-            ? $"Skipping the export, because {ToolProgram} is not on the PATH."
+            ? $"Skipping the export, because {ExternalProgram.ToolIsMissing}."
             : $"An export to a file takes {SampleStatistics.FormatRange(exports)} s, which is "
                 + $"{SampleStatistics.FormatRange(exports.Zip(seconds[0], (own, node) => own / node))} of that time.");
     }
 
     /// <returns>The time from the start of the tool to its exit, in seconds.</returns>
-    private static async Task<double> MeasureExportAsync(LocalCluster cluster, CancellationToken cancellationToken)
+    private static async Task<double> MeasureExportAsync(KvStoreCluster cluster, CancellationToken cancellationToken)
     {
         await Task.Delay(SettleTime, cancellationToken);
         var folder = Directory.CreateTempSubdirectory("kvstore-export-");
@@ -67,11 +67,8 @@ internal sealed class NewMemberBenchmark(IAnsiConsole console, BenchSettings set
             var file = Path.Combine(folder.FullName, "dump.rdb");
             var start = Stopwatch.GetTimestamp();
             string[] arguments = ["export", file, "--node", $"{cluster.Nodes[0]}"];
-            var tool = await Process.RunAsync(ToolProgram, arguments, cancellationToken: cancellationToken);
-            cancellationToken.ThrowIfCancellationRequested();
-            return tool.ExitCode == 0
-                ? Stopwatch.GetElapsedTime(start).TotalSeconds
-                : throw new AnalysisException("The export has failed.");
+            await ExternalProgram.RunToolAsync(cluster, arguments, cancellationToken);
+            return Stopwatch.GetElapsedTime(start).TotalSeconds;
         }
         finally
         {

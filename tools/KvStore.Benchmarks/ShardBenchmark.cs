@@ -136,7 +136,7 @@ internal sealed class ShardBenchmark(IAnsiConsole console, BenchSettings setting
             if (cell.Row == BullMq)
             {
                 var jobCount = round == 0 ? WarmUpJobs : JobsPerCpuPercent * settings.CpuPercent;
-                return BullMqRound.RunAsync(
+                return ScriptRound.RunBullMqAsync(
                     endPoint.Port, "together", settings.NodeModules!, cancellationToken, jobCount, hashTag);
             }
 

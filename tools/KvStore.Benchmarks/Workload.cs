@@ -6,14 +6,30 @@ namespace KvStore.Benchmarks;
 /// <param name="WriteRequest">Writes the commands of one random request.</param>
 internal sealed record Workload(string Id, string Title, Action<RequestWriter> WriteRequest)
 {
+    /// <summary>Creates a workload that runs its own rounds, and writes no requests.</summary>
+    public Workload(string id, string title, WorkloadKind kind, RoundRunner runRound)
+        : this(id, title, _ => { })
+    {
+        Kind = kind;
+        RunRound = runRound;
+    }
+
+    public WorkloadKind Kind { get; }
+
+    /// <summary>Runs a round in place of <see cref="WriteRequest"/>; null for Redis commands.</summary>
+    public RoundRunner? RunRound { get; }
+
+    /// <summary>The system to which the workload's main ratio refers.</summary>
+    public SystemRole Reference => Kind == WorkloadKind.Http ? SystemRole.Etcd : SystemRole.Redis;
+
+    /// <summary>The limit on the rounds of a workload that is too slow for all of <c>--rounds</c>.</summary>
+    public int MaxRounds { get; init; } = int.MaxValue;
+
     /// <summary>The data that must be loaded first, if any.</summary>
     public DataSet? Data { get; init; }
 
     /// <summary>Whether the workload modifies data, so that Redis and Valkey are also measured with WAIT.</summary>
     public bool HasWrites { get; init; }
-
-    /// <summary>If BullMQ sends the requests in place of <see cref="WriteRequest"/>, its script's mode.</summary>
-    public string? BullMqMode { get; init; }
 
     /// <summary>The number of commands in a request. Each command counts toward the throughput.</summary>
     public int PipelineDepth { get; init; } = 1;
@@ -32,6 +48,26 @@ internal sealed record Workload(string Id, string Title, Action<RequestWriter> W
             WriteRequest(request);
         }
     }
+}
+
+/// <summary>Runs one round of a workload.</summary>
+/// <exception cref="Analysis.Common.AnalysisException">A request failed.</exception>
+internal delegate Task<Measurement> RoundRunner(WorkloadRound round, CancellationToken cancellationToken);
+
+/// <summary>What sends a workload's requests.</summary>
+internal enum WorkloadKind
+{
+    /// <summary>The load generator sends Redis commands.</summary>
+    Commands,
+
+    /// <summary>The load generator sends HTTP requests to the leader.</summary>
+    Http,
+
+    /// <summary>A real application completes a fixed number of jobs.</summary>
+    Application,
+
+    /// <summary>A tool copies a data set. Each round starts its own stores, and measures what they use.</summary>
+    Transfer,
 }
 
 /// <summary>Data that one or more workloads need. It is loaded once into each store.</summary>

@@ -26,11 +26,9 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
         await File.WriteAllTextAsync($"{basePath}.md", report.FormatMarkdown(), cancellationToken);
         await File.WriteAllTextAsync($"{basePath}.csv", report.FormatCsv(), cancellationToken);
         console.WriteLine($"Saved {basePath}.md and {basePath}.csv");
-        if (results.Exists(result => result.GetThroughput(SystemRole.Redis) is not null))
+        if (results.Exists(result => result.GetThroughput(result.Workload.Reference) is not null))
         {
-            var worstFirst = results.OrderBy(result =>
-                result.GetThroughput(SystemRole.KvStore) / result.GetThroughput(SystemRole.Redis));
-            WorkloadPlot.Save(title, systems, [.. worstFirst], $"{basePath}.png");
+            new WorkloadPlot(systems, settings.Commands).Save(title, results, $"{basePath}.png");
             console.WriteLine($"Saved {basePath}.png");
         }
 
@@ -62,18 +60,29 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
     {
         var runner = new WorkloadRunner(systems, settings);
         var results = new List<WorkloadResult>();
-        foreach (var workload in settings.GetWorkloads())
+        foreach (var workload in settings.GetWorkloads().Where(workload => settings.IsSelected(workload.Id)))
         {
-            if (settings.IsSelected(workload.Id))
+            if (FindReasonToSkip(workload, systems) is { } reason)
             {
-                var result = await runner.RunAsync(workload, cancellationToken);
-                WorkloadReport.PrintProgress(console, result);
-                results.Add(result);
+                console.WriteLine($"Skipping {workload.Title}, because {reason}.");
+                continue;
             }
+
+            var result = await runner.RunAsync(workload, cancellationToken);
+            WorkloadReport.PrintProgress(console, result);
+            results.Add(result);
         }
 
         return results;
     }
+
+    private string? FindReasonToSkip(Workload workload, List<WorkloadSystem> systems) => workload.Kind switch
+    {
+        WorkloadKind.Http when !settings.Alone && !systems.Exists(system => system.Role == SystemRole.Etcd) =>
+            "etcd is not on the PATH",
+        WorkloadKind.Transfer when !systems[0].Runs(workload) => ExternalProgram.ToolIsMissing,
+        _ => null,
+    };
 
     private IEnumerable<WorkloadSystem> CreateSystems()
     {
@@ -130,6 +139,12 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
                     yield return new(waiting, group, wait);
                 }
             }
+        }
+
+        var needsEtcd = settings is { Commands: true, Alone: false } && settings.IsSelected(HttpWorkloads.Id);
+        if (needsEtcd && ServerProcess.GetNameAndVersion("etcd") is { } etcd)
+        {
+            yield return new(SystemRole.Etcd, new EtcdCluster(etcd, settings.Followers));
         }
     }
 }

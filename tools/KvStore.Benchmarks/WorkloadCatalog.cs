@@ -50,12 +50,30 @@ internal static class WorkloadCatalog
     private static readonly DataSet BitmapData =
         new(1, (request, _) => request.WriteCommand("SET", 2).Text("bitmap").RandomValue(BitmapBytes));
 
-    /// <summary>The workloads that need Node.js. They run after the others.</summary>
-    public static IReadOnlyList<Workload> JobQueues { get; } =
+    /// <summary>The applications that run only if <c>--rows</c> names them, after the other workloads.</summary>
+    public static IReadOnlyList<Workload> Applications { get; } =
     [
-        new("bullmq", "BullMQ, jobs added and then processed", _ => { }) { BullMqMode = "in-turn", Target = 0.8 },
-        new("bullmq-together", "BullMQ, both at once", _ => { }) { BullMqMode = "together", Target = 0.8 },
+        new("sidekiq", "Sidekiq, jobs", WorkloadKind.Application, ScriptRound.RunSidekiqAsync),
+        new("celery", "Celery, tasks with results", WorkloadKind.Application, ScriptRound.RunCeleryAsync),
+        new("output-cache", "ASP.NET Core output cache", WorkloadKind.Application, OutputCacheRound.RunAsync),
     ];
+
+    /// <summary>Returns the BullMQ workloads.</summary>
+    /// <param name="nodeModules">The directory that has the packages <c>bullmq</c> and <c>ioredis</c>.</param>
+    public static Workload[] CreateBullMq(string nodeModules)
+    {
+        return
+        [
+            new("bullmq", "BullMQ, jobs added and then processed", WorkloadKind.Application, Run("in-turn"))
+            {
+                Target = 0.8,
+            },
+            new("bullmq-together", "BullMQ, both at once", WorkloadKind.Application, Run("together")) { Target = 0.8 },
+        ];
+
+        RoundRunner Run(string mode) => (round, cancellationToken) =>
+            ScriptRound.RunBullMqAsync(round.System.EndPoint.Port, mode, nodeModules, cancellationToken);
+    }
 
     /// <summary>Returns the other workloads, in the order in which they run.</summary>
     /// <param name="keys">The number of string keys.</param>
@@ -204,7 +222,8 @@ internal static class WorkloadCatalog
     private static Workload Update(string id, string title, DataSet? data, Action<RequestWriter> writeRequest) =>
         new(id, title, writeRequest) { Data = data, HasWrites = true, Target = 0.8, TargetWithWait = 1.3 };
 
-    private static DataSet CreateStringData(int keys, int valueBytes)
+    /// <summary>Returns a data set of strings with random values.</summary>
+    public static DataSet CreateStringData(int keys, int valueBytes)
     {
         var batchKeys = Math.Clamp(BatchBytes / valueBytes, 1, BatchElements);
         var warmUp = new DataSet(CountBatches(Math.Min(keys, MaxWarmUpKeys)), (request, batch) =>

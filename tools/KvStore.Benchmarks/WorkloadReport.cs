@@ -76,7 +76,8 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
     }
 
     private static double? GetRatio(WorkloadResult result, SystemRole role) =>
-        result.GetThroughput(SystemRole.KvStore) / result.GetThroughput(role);
+        result.GetThroughput(SystemRole.KvStore)
+        / result.GetThroughput(role == SystemRole.Redis ? result.Workload.Reference : role);
 
     private static string FormatRatio(double? ratio, double? target) => (ratio, target) switch
     {
@@ -127,8 +128,8 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
     [
         ["Workload", "KvStore", "Redis", "Grows faster"],
         .. from pair in results.Chunk(2)
-           let own = pair[1].GetLeaderCpuUs(SystemRole.KvStore) / pair[0].GetLeaderCpuUs(SystemRole.KvStore)
-           let redis = pair[1].GetLeaderCpuUs(SystemRole.Redis) / pair[0].GetLeaderCpuUs(SystemRole.Redis)
+           let own = pair[1].GetGrowth(pair[0], SystemRole.KvStore)
+           let redis = pair[1].GetGrowth(pair[0], pair[1].Workload.Reference)
            let flag = own > MaxGrowthOverRedis * Math.Max(redis ?? double.NaN, 1) ? "✗" : ""
            select (string[])[pair[1].Workload.Title, $"{own:0.0}", $"{redis:0.0}", flag],
     ];
@@ -166,7 +167,9 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
             [
                 result.Workload.Title,
                 cell.System.Name,
-                result.Workload.BullMqMode is null ? $"{cell.Median(round => 1000 * round.MedianMs):N0}" : "",
+                result.Workload.Kind is WorkloadKind.Commands or WorkloadKind.Http
+                    ? $"{cell.Median(round => 1000 * round.MedianMs):N0}"
+                    : "",
                 $"{GetMedian(cell, usage => usage.ProxyCpuUs):0.0}",
                 $"{GetMedian(cell, usage => usage.ProxyKernelUs):0.0}",
                 $"{cell.Median(round => round.Usage.LeaderCpuUs):0.0}",

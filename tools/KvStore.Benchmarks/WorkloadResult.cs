@@ -13,6 +13,13 @@ internal sealed record WorkloadResult(Workload Workload, List<WorkloadCell> Cell
     /// <summary>Returns the median CPU time of the leader of the system with a role, in µs, or null.</summary>
     public double? GetLeaderCpuUs(SystemRole role) =>
         Cells.Find(cell => cell.System.Role == role)?.Median(round => round.Usage.LeaderCpuUs);
+
+    /// <summary>Returns the leader's CPU time as a multiple of that in another result.</summary>
+    /// <returns>Null if either is unknown, or 0 because the run was shorter than a tick of the CPU clock.</returns>
+    public double? GetGrowth(WorkloadResult small, SystemRole role) =>
+        GetLeaderCpuUs(role) / small.GetLeaderCpuUs(role) is > 0 and < double.PositiveInfinity and var growth
+            ? growth
+            : null;
 }
 
 /// <summary>The measurements of one workload on one system.</summary>

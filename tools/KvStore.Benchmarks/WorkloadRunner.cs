@@ -17,7 +17,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
     private const double FirstJitWarmUpRounds = 30; // The first read and the first write compile what all others share.
 
     private readonly HashSet<(LocalCluster Cluster, DataSet Data)> _loaded = [];
-    private readonly HashSet<(WorkloadSystem System, bool HasWrites)> _compiled = [];
+    private readonly HashSet<(WorkloadSystem System, WorkloadKind Kind, bool HasWrites)> _compiled = [];
 
     /// <summary>
     /// Measures a workload in interleaved rounds, so that drift in the machine's speed affects all systems equally.
@@ -30,15 +30,21 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
             .Select(system => new WorkloadCell(workload, system))
             .ToList();
 
-        // Round 0 is the warm-up.
-        for (var round = 0; round <= settings.Rounds; round++)
+        // Round 0 is the warm-up, which is of no use to stores that are started for one round.
+        var firstRound = workload.Kind == WorkloadKind.Transfer ? 1 : 0;
+        for (var round = firstRound; round <= Math.Min(settings.Rounds, workload.MaxRounds); round++)
         {
             foreach (var cell in cells.Where(cell => cell.Error is null && !cell.Rounds.Exists(IsTooSlowToRepeat)))
             {
                 try
                 {
                     await LoadAsync(cell.System, workload.Data, cancellationToken);
-                    await RunRoundAsync(workload, cell, round, cancellationToken);
+                    var plan = Plan(workload, cell.System, round);
+                    var measurement = await MeasureAsync(workload, plan, cancellationToken);
+                    if (round > 0 || IsTooSlowToRepeat(measurement))
+                    {
+                        cell.Rounds.Add(measurement);
+                    }
                 }
                 catch (Exception e) when (e is AnalysisException or NodeException)
                 {
@@ -50,23 +56,19 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
         return new WorkloadResult(workload, cells);
     }
 
-    // Applies a load, and then waits for the followers, whose backlog would slow down the next system's measurement.
-    private static async Task<Measurement> MeasureAsync(
-        WorkloadSystem system,
-        Func<IProtocol> createProtocol,
-        int connections,
-        int maxRequests,
-        TimeSpan duration,
-        CancellationToken cancellationToken)
+    private static Task<Measurement> SendAsync(
+        Workload workload, WorkloadRound round, CancellationToken cancellationToken)
     {
-        var target = new BenchTarget(system.Name, system.Cluster, system.EndPoint, createProtocol);
-        var requests = Enumerable.Range(0, maxRequests);
-        var measurement = Measurement.Run(target, connections, requests, duration, cancellationToken);
-        await system.Cluster.Store.WaitForFollowersAsync(cancellationToken);
-        return measurement.Errors == 0
-            ? measurement
-            : throw new AnalysisException(
-                $"{measurement.Errors:N0} requests to {system.Name} failed. First error: {measurement.FirstError}");
+        if (workload.RunRound is { } runRound)
+        {
+            return runRound(round, cancellationToken);
+        }
+
+        var system = round.System;
+        var protocol = RedisProtocol.CreateFactory(
+            (request, _) => workload.WritePipeline(request), system.Wait, round.Seed);
+        var requests = Enumerable.Range(0, int.MaxValue);
+        return round.MeasureAsync(system.EndPoint, protocol, requests, round.Duration, cancellationToken);
     }
 
     // A round lasts until every connection has its response, which takes a very slow system many times the planned
@@ -80,23 +82,18 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
             return;
         }
 
-        await MeasureAsync(
-            system,
-            RedisProtocol.CreateFactory(data.WriteRequest, wait: null, seed: 0),
-            LoadConnections,
-            data.RequestCount,
-            TimeSpan.MaxValue,
-            cancellationToken);
+        var round = new WorkloadRound(system, Number: 0, LoadConnections, TimeSpan.MaxValue, Seed: 0);
+        var protocol = RedisProtocol.CreateFactory(data.WriteRequest, wait: null, round.Seed);
+        var requests = Enumerable.Range(0, data.RequestCount);
+        await round.MeasureAsync(system.EndPoint, protocol, requests, round.Duration, cancellationToken);
         _loaded.Add((system.Cluster.Store, data));
         await LoadAsync(system, data.WarmUp, cancellationToken);
     }
 
-    private async Task RunRoundAsync(
-        Workload workload, WorkloadCell cell, int round, CancellationToken cancellationToken)
+    private WorkloadRound Plan(Workload workload, WorkloadSystem system, int round)
     {
-        var system = cell.System;
-        var warmUpRounds = system.Cluster is RedisReplicationGroup ? NativeWarmUpRounds
-            : _compiled.Add((system, workload.HasWrites)) ? FirstJitWarmUpRounds
+        var warmUpRounds = system.Cluster is RedisReplicationGroup or EtcdCluster ? NativeWarmUpRounds
+            : _compiled.Add((system, workload.Kind, workload.HasWrites)) ? FirstJitWarmUpRounds
             : JitWarmUpRounds;
 
         // All stores receive the same requests, but no store receives a sequence twice: repeated keys would be in
@@ -104,25 +101,35 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
         var variant = systems.TakeWhile(other => other != system)
             .Count(other => other.Cluster.Store == system.Cluster.Store);
         var seed = workload.Id.Aggregate((round * 10) + variant, (hash, letter) => (31 * hash) + letter);
-        var cluster = system.Cluster;
-        var before = await ResourceUsage.Read(cluster).WithAllocationsAsync(cluster, cancellationToken);
-        var measurement = workload.BullMqMode is { } mode
-            ? await BullMqRound.RunAsync(cluster.RedisEndPoint.Port, mode, settings.NodeModules!, cancellationToken)
-            : await MeasureAsync(
-                system,
-                RedisProtocol.CreateFactory((request, _) => workload.WritePipeline(request), system.Wait, seed),
-                settings.Connections[0],
-                maxRequests: int.MaxValue,
-                TimeSpan.FromSeconds(settings.Seconds * (round == 0 ? warmUpRounds : 1)),
-                cancellationToken);
+        var duration = TimeSpan.FromSeconds(settings.Seconds * (round == 0 ? warmUpRounds : 1));
+        return new WorkloadRound(system, round, settings.Connections[0], duration, seed);
+    }
+
+    private async Task<Measurement> MeasureAsync(
+        Workload workload, WorkloadRound round, CancellationToken cancellationToken)
+    {
+        if (workload.Kind == WorkloadKind.Transfer)
+        {
+            return await SendAsync(workload, round, cancellationToken);
+        }
+
+        // An application has a fixed number of jobs, so it is repeated for the length of the warm-up.
+        var isApplication = workload.Kind == WorkloadKind.Application;
+        var cluster = round.System.Cluster;
+        var start = Stopwatch.GetTimestamp();
+        ResourceUsage before;
+        Measurement measurement;
+        do
+        {
+            before = await ResourceUsage.Read(cluster).WithAllocationsAsync(cluster, cancellationToken);
+            measurement = await SendAsync(workload, round, cancellationToken);
+        }
+        while (isApplication && round.Number == 0 && Stopwatch.GetElapsedTime(start) < round.Duration);
 
         // To wait for the compactions after each round of each command would take hours.
-        var after = (workload.HasWrites && !settings.Commands) || workload.BullMqMode is not null
+        var after = (workload.HasWrites && !settings.Commands) || isApplication
             ? await ResourceUsage.ReadWhenIdleAsync(cluster, cancellationToken)
             : await ResourceUsage.Read(cluster).WithAllocationsAsync(cluster, cancellationToken);
-        if (round > 0 || IsTooSlowToRepeat(measurement))
-        {
-            cell.Rounds.Add(measurement with { Usage = after.Subtract(before, measurement.Requests) });
-        }
+        return measurement with { Usage = after.Subtract(before, measurement.Requests) };
     }
 }

@@ -21,7 +21,15 @@ internal sealed record WorkloadSystem(SystemRole Role, LocalCluster Cluster, Rep
         Role == SystemRole.Reader ? ((KvStoreProxy)Cluster).ReaderEndPoint : Cluster.RedisEndPoint;
 
     /// <summary>Returns whether the system has a result of its own for a workload.</summary>
-    public bool Runs(Workload workload) => workload.HasWrites ? Role != SystemRole.Reader : Wait is null;
+    public bool Runs(Workload workload) => (workload.Kind, Role) switch
+    {
+        (WorkloadKind.Http, _) => Role is SystemRole.KvStore or SystemRole.Baseline or SystemRole.Etcd,
+        (WorkloadKind.Transfer, SystemRole.KvStore or SystemRole.Baseline) =>
+            ExternalProgram.HasTool((KvStoreCluster)Cluster.Store),
+        (WorkloadKind.Transfer, _) => Role == SystemRole.Redis,
+        (_, SystemRole.Etcd) => false,
+        _ => workload.HasWrites ? Role != SystemRole.Reader : Wait is null,
+    };
 }
 
 /// <summary>The part that a system plays in the ratios.</summary>
@@ -44,6 +52,9 @@ internal enum SystemRole
 
     /// <summary>Redis with <c>WAIT</c>, to which <see cref="Workload.TargetWithWait"/> refers.</summary>
     RedisWithWait,
+
+    /// <summary>etcd, which takes the place of Redis in the HTTP workloads.</summary>
+    Etcd,
 
     /// <summary>A system that is only shown for comparison.</summary>
     Other,

@@ -61,7 +61,7 @@ internal sealed class WorkloadPlot(List<WorkloadSystem> systems, bool comparesSi
     }
 
     private static LegendItem CreateLegendItem(string text, MarkerStyle marker) =>
-        new() { LabelText = text, MarkerStyle = marker };
+        new() { LabelText = text, LabelFontName = FontName, MarkerStyle = marker };
 
     private MarkerStyle GetMarker(WorkloadSystem system, bool isSmall)
     {
@@ -107,7 +107,6 @@ internal sealed class WorkloadPlot(List<WorkloadSystem> systems, bool comparesSi
             plot.Legend.ManualItems.Add(CreateLegendItem("Large input", GetMarker(_plotted[0], isSmall: false)));
         }
 
-        plot.Legend.FontName = FontName;
         plot.Legend.FontSize = FontSize;
         plot.ShowLegend(comparesSizes ? Edge.Bottom : Edge.Right);
     }

@@ -56,6 +56,7 @@ internal sealed class WatchedKey(DatabaseKey key)
             txn.Namespace,
             txn.Catalog.GetAssignedIndex(key.Database),
             row.Value is null ? null : row.Position,
+            row.Position.Index,
             row.Type.HasFieldExpiry ? row.Kind.GetLength(txn, key.Key, row) : 0,
             txn.StartIndex,
             txn.StartSequence);
@@ -63,21 +64,34 @@ internal sealed class WatchedKey(DatabaseKey key)
         return state;
     }
 
-    // SWAPDB can have brought the key in with another namespace. Only the first and the last namespace are known.
-    private bool MayHaveExisted(Transaction txn, in State captured, in State current) =>
-        txn.Source.WasCreated(captured.Namespace, key.Key.Span, captured.Index, captured.Sequence)
-        || (current.AssignedIndex != captured.AssignedIndex
-            && (!txn.Catalog.WasAssignedOnceSince(key.Database, captured.AssignedIndex)
-                || txn.Source.WasWritten(current.Namespace, key.Key.Span, captured.Sequence)));
+    private bool MayHaveExisted(Transaction txn, in State captured, in State current)
+    {
+        // The tracker confuses keys with similar hashes. The cache usually knows that the key has not been deleted.
+        var isSwapped = current.AssignedIndex != captured.AssignedIndex;
+        var afterIndex = !isSwapped && current.MaxWriteIndex <= captured.Index ? long.MaxValue : captured.Index;
+
+        // SWAPDB can have brought the key in with another namespace. Only the first and the last namespace are known.
+        return txn.Source.WasCreated(captured.Namespace, key.Key.Span, afterIndex, captured.Sequence)
+            || (isSwapped
+                && (!txn.Catalog.WasAssignedOnceSince(key.Database, captured.AssignedIndex)
+                    || txn.Source.WasWritten(current.Namespace, key.Key.Span, captured.Sequence)));
+    }
 
     /// <param name="Namespace">The namespace that holds the database.</param>
     /// <param name="AssignedIndex">The database's <see cref="DatabaseCatalog.GetAssignedIndex"/>.</param>
     /// <param name="Position">The position of the key's last write, or null if the key does not exist.</param>
+    /// <param name="MaxWriteIndex">No later entry has written or deleted the key.</param>
     /// <param name="FieldCount">
     /// For a hash, the number of live fields, which changes without a write when one expires.
     /// </param>
     /// <param name="Index">The <see cref="Transaction.StartIndex"/> of the read.</param>
     /// <param name="Sequence">Its <see cref="Transaction.StartSequence"/>.</param>
     private readonly record struct State(
-        int Namespace, long AssignedIndex, LogPosition? Position, long FieldCount, long Index, long Sequence);
+        int Namespace,
+        long AssignedIndex,
+        LogPosition? Position,
+        long MaxWriteIndex,
+        long FieldCount,
+        long Index,
+        long Sequence);
 }

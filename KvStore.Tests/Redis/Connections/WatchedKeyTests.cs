@@ -24,15 +24,39 @@ public sealed class WatchedKeyTests : IDisposable
         Assert.False(HasChanged(watched));
     }
 
-    [Fact]
-    public void Creating_and_deleting_a_key_is_a_change()
+    [Theory]
+    [InlineData("SET k v", "DEL k")]
+    [InlineData("SET k v", "FLUSHALL")]
+    [InlineData("SET k v", "FLUSHDB")]
+    [InlineData("SET k v PX 10")]
+    public void Creating_and_deleting_a_key_is_a_change(params string[] commands)
     {
-        var watched = Watch();
+        using var store = new CommandHarness(cacheBytes: NodeStore.DefaultCacheBytes);
+        var watched = new WatchedKey(new(Database: 0, "k"u8.ToArray()));
+        watched.Capture(store.BeginTransaction());
 
-        _store.Run("SET", "k", "v");
-        _store.Run("DEL", "k");
+        Array.ForEach(commands, command => store.Run(command.Split(' ')));
+        store.NowMs += 20;
+        Assert.True(watched.HasChanged(store.BeginTransaction()));
 
-        Assert.True(HasChanged(watched));
+        store.SweepExpired();
+        store.CountRows(); // Applies the log.
+        Assert.True(watched.HasChanged(store.BeginTransaction()));
+    }
+
+    [Fact]
+    public void Creating_other_keys_is_not_a_change()
+    {
+        using var store = new CommandHarness(cacheBytes: NodeStore.DefaultCacheBytes);
+        var watched = Enumerable.Range(0, 1_000)
+            .Select(i => new WatchedKey(new(Database: 0, Encoding.UTF8.GetBytes($"missing{i}"))))
+            .ToList();
+        watched.ForEach(key => key.Capture(store.BeginTransaction()));
+
+        store.Run(["MSET", .. Enumerable.Range(0, 20_000).SelectMany(i => (string[])[$"other{i}", "v"])]);
+
+        Assert.Equal(20_000, store.CountRows());
+        Assert.DoesNotContain(watched, key => key.HasChanged(store.BeginTransaction()));
     }
 
     [Fact]

@@ -9,15 +9,15 @@ public sealed partial class HyperLogLogSummary
     // With this scale, the sum over all registers fits into 64 bits. Integers make it exact under any order of changes.
     private const int ScaleBits = 64 - IndexBits;
 
-    /// <summary>Accounts for a register whose rank has risen.</summary>
-    internal void Raise(byte oldRank, byte newRank)
+    /// <summary>Accounts for a number of registers whose rank has risen.</summary>
+    internal void Raise(byte oldRank, byte newRank, int count = 1)
     {
         if (oldRank == 0)
         {
-            UsedRegisters++;
+            UsedRegisters += count;
         }
 
-        ScaledSum += GetWeight(newRank) - GetWeight(oldRank);
+        ScaledSum += (ulong)count * (GetWeight(newRank) - GetWeight(oldRank));
     }
 
     /// <summary>

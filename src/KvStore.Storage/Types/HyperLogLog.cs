@@ -18,6 +18,7 @@ public sealed class HyperLogLog
     private const int RegisterBits = 6;
     private const int RegisterMask = (1 << RegisterBits) - 1;
     private const int DenseBytes = RegisterCount * RegisterBits / 8;
+    private const int GroupBytes = 3; // The dense encoding has four registers in them, from the lowest bit on.
     private const byte MaxSparseRank = 32;
 
     // From this size on, the dense encoding is used. Redis's default is 3,000 bytes, but a change to a sparse value
@@ -147,15 +148,12 @@ public sealed class HyperLogLog
         var bytes = new byte[HeaderBytes + DenseBytes];
         SparseHeader.CopyTo(bytes);
         bytes[EncodingOffset] = DenseEncoding;
-        for (var register = 0; register < RegisterCount; register++)
+        var body = bytes.AsSpan(HeaderBytes);
+        foreach (var ranks in MemoryMarshal.Cast<byte, uint>(_registers.AsSpan()))
         {
-            var offset = HeaderBytes + (register * RegisterBits / 8);
-            var shift = register * RegisterBits % 8;
-            bytes[offset] |= (byte)(_registers[register] << shift);
-            if (shift > 8 - RegisterBits)
-            {
-                bytes[offset + 1] |= (byte)(_registers[register] >> (8 - shift));
-            }
+            var bits = (ranks & 0x3F) | ((ranks >> 2) & 0xFC0) | ((ranks >> 4) & 0x3F000) | ((ranks >> 6) & 0xFC0000);
+            (body[0], body[1], body[2]) = ((byte)bits, (byte)(bits >> 8), (byte)(bits >> 16));
+            body = body[GroupBytes..];
         }
 
         return bytes;
@@ -265,16 +263,13 @@ public sealed class HyperLogLog
     {
         var summary = new HyperLogLogSummary();
 
-        // Reading eight registers at a time skips quickly over the empty ones, which are most of a sparse value.
-        foreach (var word in MemoryMarshal.Cast<byte, ulong>(_registers.AsSpan()))
+        // Counting is vectorized, and the ranks of a billion elements span only about thirty values.
+        var remaining = RegisterCount - _registers.AsSpan().Count((byte)0);
+        for (byte rank = 1; remaining > 0; rank++)
         {
-            for (var ranks = word; ranks != 0; ranks >>= 8)
-            {
-                if ((byte)ranks != 0)
-                {
-                    summary.Raise(oldRank: 0, (byte)ranks);
-                }
-            }
+            var count = _registers.AsSpan().Count(rank);
+            summary.Raise(oldRank: 0, rank, count);
+            remaining -= count;
         }
 
         return summary;
@@ -289,12 +284,19 @@ public sealed class HyperLogLog
             return false;
         }
 
-        for (var register = 0; register < RegisterCount; register++)
+        Span<uint> groups = stackalloc uint[DenseBytes / GroupBytes];
+        foreach (ref var ranks in groups)
         {
-            var offset = register * RegisterBits / 8;
-            var shift = register * RegisterBits % 8;
-            var bits = (body[offset] >> shift) | (shift > 8 - RegisterBits ? body[offset + 1] << (8 - shift) : 0);
-            Raise(register, (byte)(bits & RegisterMask));
+            var bits = (uint)(body[0] | (body[1] << 8) | (body[2] << 16));
+            ranks = (bits & 0x3F) | ((bits & 0xFC0) << 2) | ((bits & 0x3F000) << 4) | ((bits & 0xFC0000) << 6);
+            body = body[GroupBytes..];
+        }
+
+        var merged = MemoryMarshal.Cast<uint, Vector<byte>>(groups);
+        var own = MemoryMarshal.Cast<byte, Vector<byte>>(_registers.AsSpan());
+        for (var i = 0; i < own.Length; i++)
+        {
+            own[i] = Vector.Max(own[i], merged[i]);
         }
 
         return true;

@@ -13,21 +13,25 @@ internal static class CommandCatalog
     private const double ReadTarget = 0.7;
     private const double WriteTarget = 0.5;
 
+    private const string Tracking = "tracking";
     private const string Limiter = "local_n=redis.call('INCR',KEYS[1])_redis.call('PEXPIRE',KEYS[1],3600000)_return_n";
     private const string Json = "return_redis.call('SET',KEYS[1],cjson.encode(cjson.decode('{\"a\":[1,2,3]}')))";
 
-    // Each family's reads, its writes, and how its keys are loaded.
+    // Each family's reads, its writes, and how its keys are loaded. Those with the same keys are adjacent.
     private static readonly Family[] Families =
     [
         new("strings", LoadStrings,
             ["GET key:?", "MGET key:? key:? key:? key:? key:?", "EXISTS key:?", "PTTL key:?"],
             ["SET key:? $", "MSET key:? $ key:? $ key:? $ key:? $ key:? $", "SET lock:+ $ NX PX 60000; DEL lock:+"]),
         new("scan", LoadStrings, ["SCAN 0 COUNT 10", "RANDOMKEY", "DBSIZE"], []),
-        new("tracking", LoadStrings, ["CLIENT TRACKING ON; GET key:?"], []),
+        new(Tracking, LoadStrings, ["CLIENT TRACKING ON; GET key:?"], []),
+        new("scripts", LoadStrings,
+            ["EVAL_RO return_redis.call('GET',KEYS[1]) 1 key:?"],
+            [$"EVAL {Limiter} 1 rate:?", $"EVAL {Json} 1 json:?"]),
         new("values", LoadText, ["GET @text", "GETRANGE @text 5 14"], ["SET @copy $$", "SETRANGE @text % x"]),
         new("bitmaps", LoadText,
             ["GETBIT @text %", "BITCOUNT @text"],
-            ["SETBIT @text % 1", "BITFIELD @text INCRBY u8 % 1"]),
+            ["SETBIT @text % 1; SETBIT @text % 0", "BITFIELD @text INCRBY u8 % 1"]),
         new("counters", Load: null, [], ["INCR counter:?", "INCRBYFLOAT total:? 0.5", "INCREX hits:? EX 3600"]),
         new("hashes", Batches("HSET", "hash", 2, (request, name) => name(request).RandomValue(ElementBytes)),
             ["HGET @hash member:?", "HRANDFIELD @hash", "HSCAN @hash 0 COUNT 10", "HTTL @hash FIELDS 1 member:?"],
@@ -65,9 +69,6 @@ internal static class CommandCatalog
         new("transactions", Load: null,
             [],
             ["MULTI; INCR first:?; INCR second:?; EXEC", "WATCH seen:+; MULTI; INCR first:?; EXEC"]),
-        new("scripts", LoadStrings,
-            ["EVAL_RO return_redis.call('GET',KEYS[1]) 1 key:?"],
-            [$"EVAL {Limiter} 1 rate:?", $"EVAL {Json} 1 json:?"]),
         new("functions", LoadLibrary, [], ["FCALL limit 1 rate:?"]),
         new("pubsub", Load: null, [], ["PUBLISH @news $$"]),
     ];
@@ -100,6 +101,9 @@ internal static class CommandCatalog
                },
         ];
     }
+
+    /// <summary>Returns whether a workload can share its connections with the others.</summary>
+    public static bool CanBeMixed(Workload workload) => workload is { Kind: WorkloadKind.Commands, Id: not Tracking };
 
     // The names of the commands, and a hint where two workloads have the same.
     private static string Describe(string template) =>

@@ -27,7 +27,7 @@ internal sealed class ReaderBenchmark(IAnsiConsole console, BenchSettings settin
     private static readonly TimeSpan LoneSlice = TimeSpan.FromMilliseconds(200);
 
     /// <summary>The workloads of <see cref="WorkloadCatalog"/> that run under the CPU limit.</summary>
-    public static IReadOnlyList<string> LoadRows { get; } = ["get", "hgetall", Mix];
+    public static IReadOnlyList<string> LoadRows { get; } = ["get", "get-pipeline", "hgetall", Mix];
 
     /// <summary>The rows with a single client and no limit.</summary>
     public static IReadOnlyList<string> LoneRows { get; } = ["lone", AfterWrite];
@@ -187,7 +187,7 @@ internal sealed class ReaderBenchmark(IAnsiConsole console, BenchSettings settin
         }
 
         var protocol = RedisProtocol.CreateFactory(
-            (request, _) => workload.WriteRequest(request), wait: null, seed: round);
+            (request, _) => workload.WritePipeline(request), wait: null, seed: round);
         var rampUp = TimeSpan.FromSeconds(round == 0 ? 0 : Math.Min(settings.Seconds, MaxRampUpSeconds));
         var target = new BenchTarget(route.Name, route.Cluster, protocol) { Readers = route.Readers, RampUp = rampUp };
         var connections = settings.Connections[0] * route.Readers.Length;

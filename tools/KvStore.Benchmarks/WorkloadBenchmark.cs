@@ -59,8 +59,17 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
         List<WorkloadSystem> systems, CancellationToken cancellationToken)
     {
         var runner = new WorkloadRunner(systems, settings);
-        var results = new List<WorkloadResult>();
-        foreach (var workload in settings.GetWorkloads().Where(workload => settings.IsSelected(workload.Id)))
+        var workloads = settings.GetWorkloads().FindAll(workload => settings.IsSelected(workload.Id));
+        var results = new SortedList<int, WorkloadResult>();
+
+        if (settings.Commands)
+        {
+            var small = workloads.Chunk(2).Select(pair => pair[0]);
+            await runner.WarmUpAsync([.. small.Where(CommandCatalog.CanBeMixed)], cancellationToken);
+        }
+
+        // The small inputs, which are at the even positions, go first, so that they do not meet the large ones' keys.
+        foreach (var (position, workload) in workloads.Index().OrderBy(item => settings.Commands ? item.Index % 2 : 0))
         {
             if (FindReasonToSkip(workload, systems) is { } reason)
             {
@@ -70,10 +79,10 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
 
             var result = await runner.RunAsync(workload, cancellationToken);
             WorkloadReport.PrintProgress(console, result);
-            results.Add(result);
+            results.Add(position, result);
         }
 
-        return results;
+        return [.. results.Values];
     }
 
     private string? FindReasonToSkip(Workload workload, List<WorkloadSystem> systems) => workload.Kind switch

@@ -64,10 +64,8 @@ internal static class WorkloadCatalog
     {
         return
         [
-            new("bullmq", "BullMQ, jobs added and then processed", WorkloadKind.Application, Run("in-turn"))
-            {
-                Target = 0.8,
-            },
+            new("bullmq-add", "BullMQ, jobs added", WorkloadKind.Application, Run("add")) { Target = 0.85 },
+            new("bullmq", "BullMQ, jobs processed", WorkloadKind.Application, Run("process")) { Target = 0.75 },
             new("bullmq-together", "BullMQ, both at once", WorkloadKind.Application, Run("together")) { Target = 0.8 },
         ];
 

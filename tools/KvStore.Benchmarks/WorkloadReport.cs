@@ -83,7 +83,7 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
     {
         (null, _) => "",
         (_, null) => FormatRatio(ratio.Value),
-        _ => $"{FormatRatio(ratio.Value)} ({target:0.0}) {(ratio >= target ? '✓' : '✗')}",
+        _ => $"{FormatRatio(ratio.Value)} ({target:0.0#}) {(ratio >= target ? '✓' : '✗')}",
     };
 
     private static string FormatRatio(double ratio) => ratio < 0.01 ? $"{ratio:0.00000}" : $"{ratio:0.00}";

@@ -8,6 +8,7 @@ namespace KvStore.Benchmarks;
 internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, BenchSettings settings)
 {
     private const int LoadConnections = 4;
+    private const int MinLargeRequests = 100;
     private const double MaxRepeatableLatencyMs = 2000;
 
     // KvStore and Garnet are JIT-compiled, and need longer to reach their full speed than Redis and Valkey. Hot
@@ -15,6 +16,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
     private const double JitWarmUpRounds = 3;
     private const double NativeWarmUpRounds = 0.2;
     private const double FirstJitWarmUpRounds = 30; // The first read and the first write compile what all others share.
+    private const double MixWarmUpRounds = 1.5; // For each workload in the mix.
 
     private readonly HashSet<(LocalCluster Cluster, DataSet Data)> _loaded = [];
     private readonly HashSet<(WorkloadSystem System, WorkloadKind Kind, bool HasWrites)> _compiled = [];
@@ -38,10 +40,10 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
             {
                 try
                 {
-                    await LoadAsync(cell.System, workload.Data, cancellationToken);
+                    await PrepareAsync(cell.System, workload.Data, cancellationToken);
                     var plan = Plan(workload, cell.System, round);
                     var measurement = await MeasureAsync(workload, plan, cancellationToken);
-                    if (round > 0 || IsTooSlowToRepeat(measurement))
+                    if (round > 0 || (IsTooSlowToRepeat(measurement) && cell.System.Role != SystemRole.Reader))
                     {
                         cell.Rounds.Add(measurement);
                     }
@@ -54,6 +56,28 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
         }
 
         return new WorkloadResult(workload, cells);
+    }
+
+    /// <summary>
+    /// Sends KvStore a mix of many workloads' requests. .NET optimizes a method only seconds after its first call, and
+    /// so later than a short round would end.
+    /// </summary>
+    public async Task WarmUpAsync(List<Workload> workloads, CancellationToken cancellationToken)
+    {
+        foreach (var system in systems.Where(system => system.Cluster.Store is KvStoreCluster))
+        {
+            var parts = workloads.FindAll(system.Runs);
+            foreach (var part in parts)
+            {
+                await LoadAsync(system, part.Data, cancellationToken);
+                _compiled.Add((system, part.Kind, part.HasWrites));
+            }
+
+            var duration = TimeSpan.FromSeconds(settings.Seconds * MixWarmUpRounds * parts.Count);
+            var round = new WorkloadRound(system, Number: 0, settings.Connections[0], duration, Seed: -1);
+            var mix = new Workload("", "", request => parts[request.Random.Next(parts.Count)].WriteRequest(request));
+            await (parts is [] ? Task.CompletedTask : SendAsync(mix, round, cancellationToken));
+        }
     }
 
     private static Task<Measurement> SendAsync(
@@ -72,8 +96,25 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
     }
 
     // A round lasts until every connection has its response, which takes a very slow system many times the planned
-    // duration. Such a system is measured only once, even if that was the warm-up.
+    // duration. Such a system is measured only once, even if that was the warm-up. Followers are not, because
+    // they fill their caches in the warm-up.
     private static bool IsTooSlowToRepeat(Measurement measurement) => measurement.MedianMs > MaxRepeatableLatencyMs;
+
+    // With --commands, a store holds one large data set at a time, and has compacted it before the first measurement.
+    private async Task PrepareAsync(WorkloadSystem system, DataSet? data, CancellationToken cancellationToken)
+    {
+        var store = system.Cluster.Store;
+        if (!settings.Commands || data is not { RequestCount: >= MinLargeRequests } || _loaded.Contains((store, data)))
+        {
+            await LoadAsync(system, data, cancellationToken);
+            return;
+        }
+
+        await RedisReplicationGroup.ExecuteAsync(store.RedisEndPoint, "FLUSHALL", cancellationToken);
+        _loaded.RemoveWhere(loaded => loaded.Cluster == store);
+        await LoadAsync(system, data, cancellationToken);
+        await ResourceUsage.ReadWhenIdleAsync(store, cancellationToken);
+    }
 
     private async Task LoadAsync(WorkloadSystem system, DataSet? data, CancellationToken cancellationToken)
     {
@@ -94,6 +135,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
     {
         var warmUpRounds = system.Cluster is RedisReplicationGroup or EtcdCluster ? NativeWarmUpRounds
             : _compiled.Add((system, workload.Kind, workload.HasWrites)) ? FirstJitWarmUpRounds
+            : system.Role == SystemRole.Direct ? 1 // The leader has just been warmed up through the proxy.
             : JitWarmUpRounds;
 
         // All stores receive the same requests, but no store receives a sequence twice: repeated keys would be in

@@ -1,6 +1,6 @@
 // One round of a BullMQ workload: 20 producers add jobs, and a worker with a concurrency of 50 completes them.
-// Arguments: the port, the number of jobs, the queue's hash tag (may be empty), and "together" or "in-turn". Prints the
-// seconds that it took, and then the milliseconds that each job took to add.
+// Arguments: the port, the number of jobs, the queue's hash tag (may be empty), and what to time: "add", "process"
+// (after adding) or "together". Prints the seconds that it took, and then the milliseconds that each job took to add.
 const { Queue, Worker } = require('bullmq');
 const Redis = require('ioredis');
 
@@ -32,8 +32,10 @@ function consume() {
 async function run() {
   const queues = Array.from({ length: 20 }, () => new Queue(name, { connection: connect() }));
   await Promise.all(queues.map(queue => queue.waitUntilReady()));
+  const mode = process.argv.at(-1);
+  if (mode === 'process') await produce(queues);
   const start = performance.now();
-  await (process.argv.at(-1) === 'together' ? Promise.all([produce(queues), consume()]) : produce(queues).then(consume));
+  await Promise.all([mode !== 'process' && produce(queues), mode !== 'add' && consume()]);
   const figures = [(performance.now() - start) / 1_000, ...latencies];
   process.stdout.write(figures.map(figure => figure.toFixed(4)).join(' '), () => process.exit(0));
 }

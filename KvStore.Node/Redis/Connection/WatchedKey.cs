@@ -66,12 +66,15 @@ internal sealed class WatchedKey(DatabaseKey key)
 
     private bool MayHaveExisted(Transaction txn, in State captured, in State current)
     {
-        // The tracker confuses keys with similar hashes. The cache usually knows that the key has not been deleted.
+        // The tracker confuses keys with similar hashes, whereas the cache usually knows that the key has not been
+        // deleted. That proves nothing after a truncation, which reuses indexes, and replaces the cache.
         var isSwapped = current.AssignedIndex != captured.AssignedIndex;
-        var afterIndex = !isSwapped && current.MaxWriteIndex <= captured.Index ? long.MaxValue : captured.Index;
+        var wasCreated = isSwapped || current.MaxWriteIndex > captured.Index
+            ? txn.Source.WasCreated(captured.Namespace, key.Key.Span, captured.Index, captured.Sequence)
+            : txn.Source.WasCacheReplaced(captured.Sequence);
 
         // SWAPDB can have brought the key in with another namespace. Only the first and the last namespace are known.
-        return txn.Source.WasCreated(captured.Namespace, key.Key.Span, afterIndex, captured.Sequence)
+        return wasCreated
             || (isSwapped
                 && (!txn.Catalog.WasAssignedOnceSince(key.Database, captured.AssignedIndex)
                     || txn.Source.WasWritten(current.Namespace, key.Key.Span, captured.Sequence)));

@@ -59,8 +59,14 @@ internal sealed class KeyChangeTracker(long cacheBytes)
     public bool WasCreated(int hash, long afterIndex, long since)
     {
         Volatile.ReadBarrier();
-        return Volatile.Read(ref GetStripe(_creationIndexes, hash)) > afterIndex
-            || Volatile.Read(ref _changeAllSequence) > since;
+        return Volatile.Read(ref GetStripe(_creationIndexes, hash)) > afterIndex || HasChangedAll(since);
+    }
+
+    /// <summary>Returns whether <see cref="BeginChangeAll"/> has been called after a sequence number.</summary>
+    public bool HasChangedAll(long since)
+    {
+        Volatile.ReadBarrier();
+        return Volatile.Read(ref _changeAllSequence) > since;
     }
 
     /// <summary>Records that the newest entry may create a key.</summary>
@@ -82,7 +88,7 @@ internal sealed class KeyChangeTracker(long cacheBytes)
     public bool HasAppendedWrite(long since)
     {
         Volatile.ReadBarrier();
-        return Volatile.Read(ref _appendSequence) > since || Volatile.Read(ref _changeAllSequence) > since;
+        return Volatile.Read(ref _appendSequence) > since || HasChangedAll(since);
     }
 
     /// <summary>Marks the log tail as changing.</summary>

@@ -112,6 +112,9 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     public bool WasCreated(int ns, ReadOnlySpan<byte> key, long afterIndex, long since) =>
         Changes.WasCreated(StoredKey.Hash(ns, key), afterIndex, since);
 
+    /// <summary>Returns whether the cache has been replaced after a change sequence number.</summary>
+    public bool WasCacheReplaced(long since) => Changes.HasChangedAll(since);
+
     /// <summary>
     /// Returns whether a key may have been written or flushed in a namespace after a change sequence number. False
     /// positives are possible.

@@ -66,17 +66,14 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
     {
         foreach (var system in systems.Where(system => system.Cluster.Store is KvStoreCluster))
         {
-            var parts = workloads.FindAll(system.Runs);
-            foreach (var part in parts)
+            try
             {
-                await LoadAsync(system, part.Data, cancellationToken);
-                _compiled.Add((system, part.Kind, part.HasWrites));
+                await WarmUpAsync(system, workloads.FindAll(system.Runs), cancellationToken);
             }
-
-            var duration = TimeSpan.FromSeconds(settings.Seconds * MixWarmUpRounds * parts.Count);
-            var round = new WorkloadRound(system, Number: 0, settings.Connections[0], duration, Seed: -1);
-            var mix = new Workload("", "", request => parts[request.Random.Next(parts.Count)].WriteRequest(request));
-            await (parts is [] ? Task.CompletedTask : SendAsync(mix, round, cancellationToken));
+            catch (AnalysisException)
+            {
+                // A request that fails here fails again in its own row, which reports it.
+            }
         }
     }
 
@@ -99,6 +96,25 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
     // duration. Such a system is measured only once, even if that was the warm-up. Followers are not, because
     // they fill their caches in the warm-up.
     private static bool IsTooSlowToRepeat(Measurement measurement) => measurement.MedianMs > MaxRepeatableLatencyMs;
+
+    private async Task WarmUpAsync(WorkloadSystem system, List<Workload> parts, CancellationToken cancellationToken)
+    {
+        if (parts.Count == 0)
+        {
+            return;
+        }
+
+        foreach (var part in parts)
+        {
+            await LoadAsync(system, part.Data, cancellationToken);
+        }
+
+        var duration = TimeSpan.FromSeconds(settings.Seconds * MixWarmUpRounds * parts.Count);
+        var round = new WorkloadRound(system, Number: 0, settings.Connections[0], duration, Seed: -1);
+        var mix = new Workload("", "", request => parts[request.Random.Next(parts.Count)].WriteRequest(request));
+        await SendAsync(mix, round, cancellationToken);
+        _compiled.UnionWith(parts.Select(part => (system, part.Kind, part.HasWrites)));
+    }
 
     // With --commands, a store holds one large data set at a time, and has compacted it before the first measurement.
     private async Task PrepareAsync(WorkloadSystem system, DataSet? data, CancellationToken cancellationToken)

@@ -19,7 +19,7 @@ internal static class JsonScalarCommands
     ];
 
     /// <summary>Declares a command of the form <c>JSON.NUMINCRBY key path number</c>.</summary>
-    /// <param name="exact">The operation on two integers. The result has 64 bits, unsigned only if one is.</param>
+    /// <param name="exact">The operation on two integers. Only an unsigned operand allows an unsigned result.</param>
     /// <param name="rounded">The operation if either number is not an integer.</param>
     private static DataCommand DeclareArithmetic(
         string name, Func<Int128, Int128, Int128> exact, Func<double, double, double> rounded) =>

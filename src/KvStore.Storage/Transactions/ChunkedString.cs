@@ -40,7 +40,7 @@ internal sealed class ChunkedString(Transaction txn, CollectionMetadata metadata
     }
 
     /// <summary>Returns a range of the string, and counts it toward the transaction's limits.</summary>
-    /// <param name="buffer">Receives the bytes unless one extent has them; null to allocate one then.</param>
+    /// <param name="buffer">Room for the bytes, which is used unless one extent has them; null to allocate.</param>
     public ReadOnlyMemory<byte> Read(int offset, int count, byte[]? buffer = null)
     {
         _txn.Budget.ChargeRead(count);

@@ -152,7 +152,8 @@ public sealed class HyperLogLog
         foreach (var ranks in MemoryMarshal.Cast<byte, uint>(_registers.AsSpan()))
         {
             var bits = (ranks & 0x3F) | ((ranks >> 2) & 0xFC0) | ((ranks >> 4) & 0x3F000) | ((ranks >> 6) & 0xFC0000);
-            (body[0], body[1], body[2]) = ((byte)bits, (byte)(bits >> 8), (byte)(bits >> 16));
+            BinaryPrimitives.WriteUInt16LittleEndian(body, (ushort)bits);
+            body[sizeof(ushort)] = (byte)(bits >> 16);
             body = body[GroupBytes..];
         }
 

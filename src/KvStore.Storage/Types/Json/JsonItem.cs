@@ -56,7 +56,11 @@ public sealed class JsonItem
     {
         get
         {
-            _ = IsRun ? null : GetSlots();
+            if (!IsRun)
+            {
+                GetSlots();
+            }
+
             return _count;
         }
     }
@@ -318,7 +322,8 @@ public sealed class JsonItem
         var rest = HasBrackets ? _text[1..^1] : Load();
         Document.Charge(bytes: rest.Length);
         _slots = [];
-        (_count, _hasRuns) = (0, false);
+        _count = 0;
+        _hasRuns = false;
         while (!rest.IsEmpty)
         {
             Document.Charge(items: 1, memoryBytes: ItemBytes);

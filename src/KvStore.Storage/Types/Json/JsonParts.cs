@@ -49,7 +49,7 @@ internal sealed class JsonParts(StoredCollection collection)
     }
 
     /// <summary>Writes stored text with the parts in place of its references.</summary>
-    /// <param name="neededBytes">The output is wrong from here on, because no further parts are read.</param>
+    /// <param name="neededBytes">Only this much of the output is valid, because no further parts are read.</param>
     public static void Expand(
         ReadOnlySpan<byte> text,
         Func<long, ReadOnlyMemory<byte>> readPart,

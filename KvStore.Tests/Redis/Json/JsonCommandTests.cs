@@ -287,8 +287,12 @@ public sealed class JsonCommandTests
         store.Write(txn => txn.PutSlots(map with { Move = move with { TargetFormat = targetFormat } }));
         store.Reopen();
 
-        Assert.Contains(isCreated ? "+OK" : "need all nodes to be upgraded", store.Run("JSON.SET", "b", "$", "1"));
-        Assert.Equal(isCreated ? ":1" : ":0", store.Run("EXISTS", "b"));
+        // The slot of b stays, and that of a moves.
+        var expected = isCreated ? "+OK" : "need all nodes to be upgraded";
+        Assert.Equal("+OK", store.Run("JSON.SET", "b", "$", "1"));
+        Assert.Contains(expected, store.Run("JSON.SET", "a", "$", "1"));
+        Assert.Contains(expected, store.Run("RENAME", "b", "a"));
+        Assert.Equal(isCreated ? ":1" : ":0", store.Run("EXISTS", "a"));
     }
 
     [Fact]

@@ -194,13 +194,14 @@ public static class KeyOperations
         }
     }
 
-    /// <summary>Enforces Rule 16 for a key that is about to get a type.</summary>
-    /// <exception cref="ExecutionAbortedException">A node of the cluster could not read the key.</exception>
-    internal static void ThrowIfTooNew(this Transaction txn, DataType type)
+    /// <summary>Enforces Rule 16 for a key that is about to be written with a type.</summary>
+    /// <exception cref="ExecutionAbortedException">A node that gets the key could not read it.</exception>
+    internal static void ThrowIfTooNew(this Transaction txn, ReadOnlySpan<byte> key, DataType type)
     {
         if (type.FirstFormat > txn.Source.Format
-            || (txn.Catalog.Slots?.Move is { IsExport: true, TargetFormat: > 0 and var format }
-                && type.FirstFormat > format))
+            || (txn.Catalog.Slots?.Move is { IsExport: true, TargetFormat: > 0 and var format } move
+                && type.FirstFormat > format
+                && move.Slots.Contains(HashSlot.Of(key))))
         {
             throw new ExecutionAbortedException(
                 "ERR JSON documents need all nodes to be upgraded first. Nothing was changed.");

@@ -574,6 +574,11 @@ public sealed class Transaction(KeySource source)
     internal void PutRow(
         ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, DataType type, long expiresAtMs = 0, long version = 0)
     {
+        if (type.FirstFormat > 0)
+        {
+            this.ThrowIfTooNew(key.Span, type);
+        }
+
         if (Records(KeyspaceEventFlags.New) && ReadRow(key.Span).Value is null)
         {
             Notify(KeyspaceEventFlags.New, "new", key);

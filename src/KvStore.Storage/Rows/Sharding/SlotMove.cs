@@ -24,8 +24,8 @@ public sealed record SlotMove(string Id, string Source, string Target, SlotSet S
     public long HandedOverAtMs { get; init; }
 
     /// <summary>
-    /// On the source, the target's data format once a handover has been tried; 0 before. From then on, no value is
-    /// created that the target could not store, because a move that is handed over cannot be canceled.
+    /// On the source, the target's data format once a handover has been tried; 0 before. From then on, the slots get
+    /// no value that the target could not store, because a move that is handed over cannot be canceled.
     /// </summary>
     public int TargetFormat { get; init; }
 

@@ -60,7 +60,7 @@ public static class SlotOperations
         foreach (var key in rows.Keys)
         {
             txn.Select(key.Database);
-            txn.ThrowIfTooNew(key.Type);
+            txn.ThrowIfTooNew(key.Key.Span, key.Type);
             var value =
                 key.IsDeleted || key.Type.IsInline ? key.Value.Memory : txn.PutElements(key, keptIds);
             if (key.IsNew && !isRepeated)

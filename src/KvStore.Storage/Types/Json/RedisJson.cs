@@ -43,12 +43,8 @@ public sealed class RedisJson
 
     /// <summary>Creates a document that replaces the key's current value when it is saved.</summary>
     /// <param name="expiresAtMs">The key's expiry in cluster time, or 0 for no TTL.</param>
-    /// <exception cref="ExecutionAbortedException">A node of the cluster could not read it.</exception>
-    public static RedisJson Create(Transaction txn, ReadOnlyMemory<byte> key, JsonText value, long expiresAtMs = 0)
-    {
-        txn.ThrowIfTooNew(ValueKind.Json.Code);
-        return new(StoredCollection.Create(txn, key, ValueKind.Json, expiresAtMs), value.Bytes, isNew: true);
-    }
+    public static RedisJson Create(Transaction txn, ReadOnlyMemory<byte> key, JsonText value, long expiresAtMs = 0) =>
+        new(StoredCollection.Create(txn, key, ValueKind.Json, expiresAtMs), value.Bytes, isNew: true);
 
     /// <summary>Returns the whole text of a document outside a transaction.</summary>
     public static ReadOnlyMemory<byte> Read(CollectionView document)
@@ -81,6 +77,7 @@ public sealed class RedisJson
     /// <summary>Writes the changes, if any. This instance must not be used afterwards.</summary>
     /// <param name="eventName">The keyspace event for a change; null for none.</param>
     /// <exception cref="JsonException">The document is too large. Nothing has been written.</exception>
+    /// <exception cref="ExecutionAbortedException">A node that gets the document could not read it.</exception>
     public void Save(string? eventName)
     {
         if (!Top.IsChanged)

@@ -46,7 +46,7 @@ public sealed class ScriptChargingTests
         { Numbers + " local a = cmsgpack.pack(t)", "cmsgpack.unpack(a)", 500 },
         { Numbers, "table.foreach(t, math.randomseed)", 500 },
         { "local t = {} for i = 1, 20 do t[i] = ('a'):rep(5e4) end", "table.sort(t)", 100 },
-        { "", "redis.call('lrange')", 500 },
+        { "", "_ = redis.call('lrange')", 500 }, // Only a reply that the script can use is converted.
     };
 
     public static TheoryData<string, string> Replies => ScriptTests.Replies;

@@ -40,9 +40,9 @@ internal sealed class MemberSyncCommand : MemberChangeCommand
     {
         Epilog = """
             Adds the missing nodes, waits until all listed nodes are voters, removes every
-            voter that is not listed, and sets the write quorum. The wait has no time limit
-            without --max-time. A member of the wrong kind is promoted or demoted.
-            Repeating the command is safe.
+            voter and learner that is not listed, and sets the write quorum. The wait has
+            no time limit without --max-time. A member of the wrong kind is promoted or
+            demoted. Repeating the command is safe.
 
             Examples:
               kvstore member sync db1=http://db1:8000,db2=http://db2:8000,db4=http://db4:8000

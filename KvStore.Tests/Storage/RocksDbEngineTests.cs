@@ -27,6 +27,31 @@ public sealed class RocksDbEngineTests : IDisposable
     }
 
     [Theory]
+    [InlineData("a", "a\0", "a=1")]
+    [InlineData("b", "b\0", "b=")]
+    [InlineData("c", "c\0", "")]
+    [InlineData("a", "b\0", "a=1 a\0=2 b=")]
+    public void A_scan_of_the_narrowest_range_finds_its_one_row(string start, string end, string expected)
+    {
+        using var engine = new RocksDbEngine(_folder.Path);
+        using var batch = engine.CreateBatch();
+        batch.Put(ColumnFamily.StateA, "a"u8, "1"u8);
+        batch.Put(ColumnFamily.StateA, "a\0"u8, "2"u8);
+        batch.Put(ColumnFamily.StateA, "b"u8, ""u8);
+        engine.Commit(batch, sync: false);
+        var (from, to) = (Encoding.ASCII.GetBytes(start), Encoding.ASCII.GetBytes(end));
+        var rows = new List<string>();
+
+        engine.Scan(ColumnFamily.StateA, from, to, isReverse: false, cacheOnly: true, (key, value) =>
+        {
+            rows.Add($"{Encoding.ASCII.GetString(key)}={Encoding.ASCII.GetString(value)}");
+            return true;
+        });
+
+        Assert.Equal(expected, string.Join(' ', rows));
+    }
+
+    [Theory]
     [InlineData("While pread offset 4096 len 512: /db/000012.sst: EIO", typeof(CorruptionException))]
     [InlineData("While pread offset 4096 len 512: /db/000012.sst: Cannot allocate memory", typeof(StorageException))]
     [InlineData("While open a file for random read: 14.blob: No such file or directory", typeof(CorruptionException))]

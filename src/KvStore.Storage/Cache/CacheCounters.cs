@@ -13,14 +13,15 @@ internal sealed class CacheCounters
     private long _evictions;
     private long _rowsLoaded;
 
+    public long Misses => Volatile.Read(ref _misses);
+
     public void AddHit() => _hits[(Environment.CurrentManagedThreadId & (HitStripes - 1)) * LongsPerCacheLine]++;
 
     /// <summary>Counts one read from the storage engine.</summary>
-    /// <returns>The number of misses so far.</returns>
-    public long AddMiss(int rowsLoaded)
+    public void AddMiss(int rowsLoaded)
     {
         Interlocked.Add(ref _rowsLoaded, rowsLoaded);
-        return Interlocked.Increment(ref _misses);
+        Interlocked.Increment(ref _misses);
     }
 
     public void AddEvictions(int count) => Interlocked.Add(ref _evictions, count);
@@ -29,7 +30,7 @@ internal sealed class CacheCounters
         rowBudgetBytes + engine.ReservedBytes,
         rowBytes + engine.UsedBytes,
         _hits.Sum(),
-        Volatile.Read(ref _misses),
+        Misses,
         Volatile.Read(ref _evictions),
         Volatile.Read(ref _rowsLoaded),
         engine);

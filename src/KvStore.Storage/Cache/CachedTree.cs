@@ -55,6 +55,18 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
     /// <summary>The log index of the latest change that is known to be on disk, or 0.</summary>
     public long AppliedVersion => Volatile.Read(ref _appliedVersion);
 
+    /// <summary>The log index of the latest change that may be on disk, or 0.</summary>
+    public long ApplyingVersion
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _applyingVersion;
+            }
+        }
+    }
+
     public static CachedTree GetOrAdd(CacheTable table, TreeId id, KeyChangeTracker changes)
     {
         if (table.Find(id.Prefix, id.Hash) is CachedTree found)

@@ -15,9 +15,9 @@ internal sealed class StateCache(
     /// <summary>Whether another object has taken over, so that what this one reads from disk may be wrong.</summary>
     public volatile bool IsRetired;
 
-    // A full cache takes only one in this many missed keys. A popular key is soon among them, whereas keys that are
-    // read once do not each evict another.
-    private const int AdmissionInterval = 8;
+    // 2^64 divided by the golden ratio. Its multiples spread evenly, also if only every second or eighth is taken.
+    private const ulong GoldenRatio = 0x9E3779B97F4A7C15;
+    private const ulong AdmissionInterval = 8;
 
     public ColumnFamily Family { get; } = family;
 
@@ -36,6 +36,14 @@ internal sealed class StateCache(
 
     /// <summary>A token that identifies this cache without keeping its memory alive.</summary>
     public object Identity { get; } = new();
+
+    /// <summary>Whether what the next lookup reads from disk is to be cached.</summary>
+    /// <remarks>
+    /// A full cache takes only one in eight missed keys and elements. A popular one is soon among them, whatever the
+    /// rhythm of its reads, whereas those that are read once do not each evict another.
+    /// </remarks>
+    public bool AdmitsNextMiss =>
+        !Table.IsFull || unchecked((ulong)Table.Counters.Misses * GoldenRatio) < ulong.MaxValue / AdmissionInterval;
 
     /// <summary>Reads a key, even if it has expired.</summary>
     /// <param name="includeHidden">Whether to consider entries that are not visible yet.</param>
@@ -57,17 +65,9 @@ internal sealed class StateCache(
             return result;
         }
 
-        byte[]? stored;
-        if (!cacheOnly)
-        {
-            stored = engine.Get(Family, key);
-        }
-        else if (!engine.TryGet(Family, key, out stored))
-        {
-            return ReadResult.NotCached;
-        }
-
-        return OnLoaded(key, hash, stored, sequence, fillCache);
+        return TryReadFromEngine(key, cacheOnly, out var stored)
+            ? OnLoaded(key, hash, stored, sequence, fillCache)
+            : ReadResult.NotCached;
     }
 
     /// <summary>Reads many keys, and those that are not in memory together.</summary>
@@ -181,9 +181,7 @@ internal sealed class StateCache(
         var appliedVersion = before.AppliedVersion;
         var (rows, range) = request.Read(engine, Family, id, cacheOnly);
         Table.Counters.AddMiss(rows.Count);
-
-        var isFlushed = id.IsCollection && !id.IsReserved && Entries.ApplyingFlushIndex > snapshot.Version;
-        if (IsRetired || isFlushed || GetTrustedTree(id, start) is not { } cached)
+        if (GetTreeAfterRead(id, snapshot, start) is not { } cached)
         {
             return null;
         }
@@ -192,16 +190,57 @@ internal sealed class StateCache(
         return cached.TryFill(Table, snapshot.Version, knownVersion, range, rows, ref tree) ? rows.Count : null;
     }
 
+    /// <summary>Reads an element that a reader's tree lacks from disk, and caches nothing.</summary>
+    /// <param name="row">The element, or null if it does not exist.</param>
+    /// <returns>
+    /// Null on success. Otherwise <see cref="Interruption.NeedsDisk"/>, or <see cref="Interruption.Conflict"/> if the
+    /// disk may have moved past the snapshot.
+    /// </returns>
+    public Interruption? ReadElement(
+        TreeId id, in TreeSnapshot snapshot, ReadStart start, ReadOnlySpan<byte> name, bool cacheOnly, out Row? row)
+    {
+        row = null;
+        var key = ElementRow.CreateKey(id.CollectionId, name);
+        if (!TryReadFromEngine(key, cacheOnly, out var stored))
+        {
+            return Interruption.NeedsDisk;
+        }
+
+        Table.Counters.AddMiss(rowsLoaded: 1);
+        row = stored is null ? null : id.FromStored(key, stored);
+        return GetTreeAfterRead(id, snapshot, start)?.ApplyingVersion <= snapshot.Version
+            ? null
+            : Interruption.Conflict;
+    }
+
+    private bool TryReadFromEngine(ReadOnlySpan<byte> key, bool cacheOnly, out byte[]? stored)
+    {
+        if (cacheOnly)
+        {
+            return engine.TryGet(Family, key, out stored);
+        }
+
+        stored = engine.Get(Family, key);
+        return true;
+    }
+
+    // Returns null if rows that have just been read may be too new for a snapshot, whatever the cached tree knows.
+    private CachedTree? GetTreeAfterRead(TreeId id, in TreeSnapshot snapshot, ReadStart start)
+    {
+        var isFlushed = id.IsCollection && !id.IsReserved && Entries.ApplyingFlushIndex > snapshot.Version;
+        return IsRetired || isFlushed ? null : GetTrustedTree(id, start);
+    }
+
     // The sequence number is from before the key was looked for in memory.
     private ReadResult OnLoaded(ReadOnlySpan<byte> key, int hash, byte[]? stored, long sequence, bool fillCache)
     {
         var result = Decode(stored, Entries.AppliedIndex); // Read after the row, the index covers the key's deletion.
-        var isChosen = Table.Counters.AddMiss(rowsLoaded: 1) % AdmissionInterval == 0;
-        if (fillCache && (isChosen || !Table.IsFull))
+        if (fillCache && AdmitsNextMiss)
         {
             Admit(key, hash, result, sequence);
         }
 
+        Table.Counters.AddMiss(rowsLoaded: 1);
         return result;
     }
 

@@ -23,6 +23,7 @@ public sealed class OrderedRows
     private const int MaxUnevictedBytes = 16 << 20;
 
     private const int PinnedEntriesPerStep = 32;
+    private const int StepsPerEngineLookup = 5;
 
     private readonly Transaction _txn;
     private WriteSet<Row>? _writes;
@@ -115,8 +116,15 @@ public sealed class OrderedRows
                 return position >= 0 && leaf[position] is { IsDeleted: false } row ? row : null;
             }
 
-            _loadBytes = FirstLoadBytes;
-            Load(new KeyRange(key.ToArray(), KeyRange.Successor(key)), isReverse: false);
+            if (_isPinned || !Id.IsCollection || _txn.Cache is not { AdmitsNextMiss: false } cache)
+            {
+                _loadBytes = FirstLoadBytes;
+                Load(new KeyRange(key.ToArray(), KeyRange.Successor(key)), isReverse: false);
+            }
+            else if (TryReadUncached(cache, key, out var element))
+            {
+                return element;
+            }
         }
     }
 
@@ -362,6 +370,23 @@ public sealed class OrderedRows
             _unevictedBytes = 0;
             _unmergedWrites.Clear();
             _replacedBytes = 0;
+        }
+    }
+
+    // Returns false if the tree has been opened again, because the disk has moved past it.
+    private bool TryReadUncached(StateCache cache, ReadOnlySpan<byte> key, out Row? row)
+    {
+        _txn.Budget.Steps += StepsPerEngineLookup;
+        switch (cache.ReadElement(Id, _snapshot, Start, key, _txn.Budget.IsCacheOnly, out row))
+        {
+            case Interruption.NeedsDisk:
+                _txn.OnCacheMiss(isRepeated: _txn.HasCacheMiss);
+                return true;
+            case Interruption.Conflict:
+                Reopen();
+                return false;
+            default:
+                return true;
         }
     }
 

@@ -94,8 +94,9 @@ public sealed class Transaction(KeySource source)
     public bool HasRead => _budget.RowsRead > 0 || ReadPosition.Index > 0;
 
     /// <summary>
-    /// Whether a cache miss on the transaction's first key sets <see cref="HasCacheMiss"/> instead of throwing. The key
-    /// then reads as missing. Letting a simple command finish is cheaper than an exception.
+    /// Whether a cache miss on the transaction's first key, or on one of its elements, may set
+    /// <see cref="HasCacheMiss"/> instead of throwing. The row then reads as missing. Letting a simple command finish
+    /// is cheaper than an exception.
     /// </summary>
     public bool ContinuesAfterCacheMiss { get; set; }
 
@@ -598,6 +599,18 @@ public sealed class Transaction(KeySource source)
         }
     }
 
+    /// <summary>Interrupts the handler, unless it <see cref="ContinuesAfterCacheMiss"/>.</summary>
+    /// <param name="isRepeated">Whether the handler has been misled before, and so might go on missing rows.</param>
+    internal void OnCacheMiss(bool isRepeated)
+    {
+        if (isRepeated || !ContinuesAfterCacheMiss || !_reads.IsSingleKey)
+        {
+            throw new ExecutionInterruptedException(Interruption.NeedsDisk);
+        }
+
+        HasCacheMiss = true;
+    }
+
     /// <summary>Makes the <see cref="ReadPosition"/> include the entry that wrote the catalog.</summary>
     internal void ObserveCatalog() => Observe(position: default);
 
@@ -689,12 +702,7 @@ public sealed class Transaction(KeySource source)
         if (result.IsNotCached)
         {
             // The read set repeats its last result, so a command can go on to write the key that it has missed.
-            if (!ContinuesAfterCacheMiss || !_reads.IsSingleKey)
-            {
-                throw new ExecutionInterruptedException(Interruption.NeedsDisk);
-            }
-
-            HasCacheMiss = true;
+            OnCacheMiss(isRepeated: false);
             return default;
         }
 

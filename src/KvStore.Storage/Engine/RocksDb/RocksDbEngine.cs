@@ -185,9 +185,22 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     public IStorageView OpenView(ColumnFamily family) => _database.OpenView(family);
 
-    public void Scan(
-        ColumnFamily family, byte[] start, byte[] end, bool isReverse, bool cacheOnly, RowVisitor visit) =>
-        ScanCore(snapshot: 0, family, start, end, isReverse, cacheOnly, visit);
+    public void Scan(ColumnFamily family, byte[] start, byte[] end, bool isReverse, bool cacheOnly, RowVisitor visit)
+    {
+        // An iterator reads a block of every file. For a range of one key, the Bloom filters rule most of them out.
+        if (end is not [.., 0] || !end.AsSpan(..^1).SequenceEqual(start))
+        {
+            ScanCore(snapshot: 0, family, start, end, isReverse, cacheOnly, visit);
+        }
+        else if ((cacheOnly ? GetCached() : Get(family, start)) is { } value)
+        {
+            visit(start, value);
+        }
+
+        byte[]? GetCached() => TryGet(family, start, out var cached)
+            ? cached
+            : throw new ExecutionInterruptedException(Interruption.NeedsDisk);
+    }
 
     public IStorageReader OpenReader() => new SnapshotRowReader(this, _database.AcquireLease());
 

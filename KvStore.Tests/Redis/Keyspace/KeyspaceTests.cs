@@ -3,6 +3,7 @@ using KvStore.Commands;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Tests.Simulation;
+using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Redis;
 
@@ -134,6 +135,35 @@ public sealed class KeyspaceTests
 
         Assert.All(outliers, key => Assert.InRange(counts.GetValueOrDefault(key), 1, 500));
         Assert.InRange(counts.Count, 9_000, 11_005);
+    }
+
+    [Fact]
+    [Trait(Speed.Trait, Speed.Medium)]
+    public void Sampling_a_keyspace_that_is_not_cached_loads_little_of_it_and_reaches_every_part()
+    {
+        using var store = OpenStore();
+        store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
+        var write = Begin(store);
+        foreach (var key in Enumerable.Range(0, 40_000).Select(i => $"{(i < 36_000 ? "user" : "visit")}:{i:D5}"))
+        {
+            write.Put(Encoding.UTF8.GetBytes(key), "v"u8.ToArray());
+        }
+
+        store.Apply(write);
+        var random = new Random(1);
+        var thousands = new HashSet<string>();
+        for (var i = 0; i < 1_000; i++)
+        {
+            store.State.Cache.KeyTree.Drop(store.State.Cache.Table);
+            var loadedBefore = store.State.CacheUsage.RowsLoaded;
+
+            var key = KeyspaceSampler.Sample(Begin(store).Keyspace, random)!.Value;
+
+            Assert.InRange(store.State.CacheUsage.RowsLoaded - loadedBefore, 1, 15_000);
+            thousands.Add(Encoding.UTF8.GetString(key.Span[..^3]));
+        }
+
+        Assert.Equal(40, thousands.Count);
     }
 
     [Theory]

@@ -137,6 +137,41 @@ public sealed class BitmapTests
     public void Replies_match_those_of_Redis(string subject, string table) =>
         CommandHarness.AssertReplies(subject, table);
 
+    // Bit n of the table is the result if the sources' bits, from the first to the third, are the binary digits of n.
+    [Theory]
+    [InlineData("AND", 0b1000_0000)]
+    [InlineData("OR", 0b1111_1110)]
+    [InlineData("XOR", 0b1001_0110)]
+    [InlineData("DIFF", 0b0001_0000)]
+    [InlineData("DIFF1", 0b0000_1110)]
+    [InlineData("ANDOR", 0b1110_0000)]
+    [InlineData("ONE", 0b0001_0110)]
+    public void Long_bitmaps_of_different_lengths_are_combined_bit_by_bit(string operation, int truthTable)
+    {
+        var random = new Random(1);
+        using var store = new CommandHarness();
+        for (var round = 0; round < 20; round++)
+        {
+            byte[][] sources = [.. Enumerable.Range(0, 3).Select(_ => new byte[random.Next(1, 700)])];
+            foreach (var (index, source) in sources.Index())
+            {
+                random.NextBytes(source);
+                store.Execute([.. "SET"u8], [(byte)('a' + index)], source);
+            }
+
+            var expected = new byte[sources.Max(source => source.Length)];
+            for (var bit = 0; bit < 8 * expected.Length; bit++)
+            {
+                var row = sources.Aggregate(
+                    0, (digits, source) => (2 * digits) + ((source.ElementAtOrDefault(bit / 8) >> (bit % 8)) & 1));
+                expected[bit / 8] |= (byte)(((truthTable >> row) & 1) << (bit % 8));
+            }
+
+            Assert.Equal($":{expected.Length}", store.Run("BITOP", operation, "to", "a", "b", "c"));
+            Assert.Equal(expected, store.Execute("GET", "to").Text.ToArray());
+        }
+    }
+
     [Fact]
     public void Setting_a_bit_to_its_current_value_writes_nothing()
     {

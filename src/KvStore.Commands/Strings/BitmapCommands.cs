@@ -1,4 +1,5 @@
 using System.Numerics;
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using KvStore.Resp;
 using KvStore.Storage;
@@ -11,9 +12,6 @@ namespace KvStore.Commands;
 /// </summary>
 internal static class BitmapCommands
 {
-    // Combining this many bytes takes about as long as reading a row; see ExecutionBudget.Steps.
-    private const int BytesPerStep = 512;
-
     public static DataCommand[] All { get; } =
     [
         new("getbit", arity: 3, ReadOnly | Fast, AclCategories.Bitmap, KeySpec.One(KeyAccess.Read), GetBit),
@@ -87,44 +85,8 @@ internal static class BitmapCommands
     /// <summary><c>BITOP AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE destination key [key ...]</c></summary>
     private static Reply BitOp(Transaction txn, Arguments request)
     {
-        // Each result byte is folded over the sources in a 16-bit accumulator, and then finished together with the
-        // first source. Only ONE uses the high byte, to remember the bits that were set in more than one source.
-        var operation = request.GetExcerpt(1).ToUpperInvariant();
-        Func<int, int, int> accumulate = operation switch
-        {
-            "AND" => static (bits, source) => bits & source,
-            "OR" or "DIFF" or "DIFF1" or "ANDOR" => static (bits, source) => bits | source,
-            "XOR" => static (bits, source) => bits ^ source,
-            "NOT" => static (_, source) => ~source,
-            "ONE" => static (bits, source) => bits | source | ((bits & source & 0xFF) << 8),
-            _ => throw new CommandException(),
-        };
-        Func<int, int, int> finish = operation switch
-        {
-            "DIFF" => static (others, first) => first & ~others,
-            "DIFF1" => static (others, first) => others & ~first,
-            "ANDOR" => static (others, first) => others & first,
-            "ONE" => static (bits, _) => bits & ~(bits >> 8),
-            _ => static (bits, _) => bits,
-        };
-        var comparesFirstWithOthers = operation is "DIFF" or "DIFF1" or "ANDOR";
-        var sourceCount = request.Count - 3;
-        CommandException.ThrowIf(
-            operation == "NOT" && sourceCount > 1, "ERR BITOP NOT must be called with a single source key.");
-        CommandException.ThrowIf(
-            comparesFirstWithOthers && sourceCount < 2,
-            $"ERR BITOP {operation} must be called with at least two source keys.");
-
-        var sources = request.Rest.Skip(2).Select(key => ReadBitmap(txn, key)).ToList();
-        var accumulators = new ushort[sources.Max(source => source.Length)];
-        Array.Fill(accumulators, (ushort)(operation == "AND" ? 0xFF : 0));
-        foreach (var source in sources.Skip(comparesFirstWithOthers ? 1 : 0))
-        {
-            Fold(txn, accumulators, source.Span, accumulate);
-        }
-
-        Fold(txn, accumulators, sources[0].Span, finish);
-        var result = Array.ConvertAll(accumulators, static bits => (byte)bits);
+        var combination = BitmapCombination.Parse(request.GetExcerpt(1), sourceCount: request.Count - 3);
+        var result = combination.Apply(txn, [.. request.Rest.Skip(2).Select(key => ReadBitmap(txn, key))]);
         if (result.Length > 0)
         {
             txn.SetString(request[2], result);
@@ -189,6 +151,7 @@ internal static class BitmapCommands
         return replies;
     }
 
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     private static long CountBits(ReadOnlySpan<byte> bytes)
     {
         var words = MemoryMarshal.Cast<byte, ulong>(bytes);
@@ -231,20 +194,5 @@ internal static class BitmapCommands
         }
 
         return -1;
-    }
-
-    // A source that is shorter than the result counts as padded with zeros.
-    private static void Fold(
-        Transaction txn, ushort[] accumulators, ReadOnlySpan<byte> source, Func<int, int, int> combine)
-    {
-        for (var i = 0; i < accumulators.Length; i++)
-        {
-            if (i % BytesPerStep == 0)
-            {
-                txn.Budget.Steps++;
-            }
-
-            accumulators[i] = (ushort)combine(accumulators[i], i < source.Length ? source[i] : 0);
-        }
     }
 }

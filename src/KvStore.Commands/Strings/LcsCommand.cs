@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using KvStore.Resp;
 using KvStore.Storage;
 using static KvStore.Commands.CommandFlags;
@@ -107,6 +108,7 @@ internal static class LcsCommand
 
     // Returns a bit for each pair of bytes, row by row. Bit [i, j] is set if the prefixes that end with a[i] and b[j]
     // have a longer common subsequence without a[i] than without b[j].
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     private static byte[] ComputeSkips(Transaction txn, ReadOnlySpan<byte> a, ReadOnlySpan<byte> b)
     {
         var skips = new byte[((long)a.Length * b.Length / 8) + 1];

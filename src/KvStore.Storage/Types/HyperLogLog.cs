@@ -1,4 +1,5 @@
 using System.Numerics;
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
 namespace KvStore.Storage;
@@ -20,6 +21,7 @@ public sealed class HyperLogLog
     private const int DenseBytes = RegisterCount * RegisterBits / 8;
     private const int GroupBytes = 3; // The dense encoding has four registers in them, from the lowest bit on.
     private const byte MaxSparseRank = 32;
+    private const int MaxValueRun = 4; // How many registers that are not empty fit into one sparse opcode.
 
     // From this size on, the dense encoding is used. Redis's default is 3,000 bytes, but a change to a sparse value
     // shifts its bytes, so all of them are logged.
@@ -138,6 +140,7 @@ public sealed class HyperLogLog
     }
 
     /// <summary>Serializes the registers, in the sparse encoding if they fit and in the dense one otherwise.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     internal byte[] ToBytes()
     {
         if (EncodeSparse() is { } sparse)
@@ -278,6 +281,7 @@ public sealed class HyperLogLog
 
     private void Raise(int register, byte rank) => _registers[register] = Math.Max(_registers[register], rank);
 
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     private bool TryMergeDense(ReadOnlySpan<byte> body)
     {
         if (body.Length != DenseBytes)
@@ -303,6 +307,7 @@ public sealed class HyperLogLog
         return true;
     }
 
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     private bool TryMergeSparse(ReadOnlySpan<byte> body)
     {
         var (offset, register) = (0, 0);
@@ -322,9 +327,12 @@ public sealed class HyperLogLog
     }
 
     /// <returns>Null if a rank is too high for the sparse encoding or the result would be too large.</returns>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     private List<byte>? EncodeSparse()
     {
-        if (_registers.AsSpan().ContainsAnyExceptInRange((byte)0, MaxSparseRank))
+        var usedCount = RegisterCount - _registers.AsSpan().Count((byte)0);
+        if (usedCount >= MaxSparseBytes * MaxValueRun
+            || _registers.AsSpan().ContainsAnyExceptInRange((byte)0, MaxSparseRank))
         {
             return null;
         }
@@ -340,7 +348,7 @@ public sealed class HyperLogLog
             var runLength = runEnd >= 0 ? runEnd : remaining.Length;
             if (rank > 0)
             {
-                runLength = Math.Min(runLength, 4);
+                runLength = Math.Min(runLength, MaxValueRun);
             }
 
             output.AddRange(opcode[..WriteRun(opcode, runLength, rank)]);

@@ -27,6 +27,10 @@ public sealed class CommandChargingTests
         { "SET k {a*1000}", "LCS k k LEN", 2_000 },
         { "PFADD k a", "PFADD k{ a*8000}", 500 },
         { "XADD k 1-1{ a*8000}", "XRANGE k - +", 100 },
+        { """JSON.SET k $ {"a":[0{,0*20000}],"b":[0{,0*200}]}""", "JSON.DEL k $.b[?($.a!=$.a)]", 100_000 },
+        { """JSON.SET k $ {"s":"{a*100000}\n","b":["x"{,"x"*400}]}""", "JSON.DEL k $.b[?(@<$.s)]", 20_000 },
+        { """JSON.SET k $ {"a":[0{,0*20000}]}""", """JSON.ARRINDEX k $["a"{,"a"*300}] 1 -1""", 100_000 },
+        { """JSON.SET k $ {"a":[0{,0*3000}]}""", """JSON.ARRTRIM k $["a"{,"a"*300}] 0 -1""", 20_000 },
     };
 
     [Theory]
@@ -74,7 +78,7 @@ public sealed class CommandChargingTests
     private static string[] Expand(string command) =>
     [
         .. Regex
-            .Replace(command, @"\{([^*]+)\*(\d+)\}", match =>
+            .Replace(command, @"\{([^*{]+)\*(\d+)\}", match =>
                 string.Concat(Enumerable.Repeat(match.Groups[1].Value, int.Parse(match.Groups[2].Value))))
             .Split(' ')
             .Select(argument => argument.Replace('\u00A0', ' ')),

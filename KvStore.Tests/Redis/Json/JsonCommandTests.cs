@@ -185,6 +185,16 @@ public sealed class JsonCommandTests
     }
 
     [Fact]
+    public void A_repeated_name_keeps_its_first_place_and_gets_its_last_value()
+    {
+        using var store = new CommandHarness();
+
+        store.Run("JSON.SET", "k", "$", """{"a":1,"b":{"c":1,"c":2},"\u0061":3,"d":4,"b":{"e":5,"e":6},"a":7}""");
+
+        Assert.Equal("""{"a":7,"b":{"e":6},"d":4}"""u8, store.Execute("JSON.GET", "k").Text.Span);
+    }
+
+    [Fact]
     public void A_file_with_a_byte_order_mark_and_CRLF_is_the_same_document_and_other_encodings_are_named()
     {
         using var store = new CommandHarness();

@@ -28,10 +28,10 @@ internal static class JsonFilter
     {
         Func<RedisJson, JsonItem, JsonItem, bool> holds = symbol switch
         {
-            "<" => static (_, a, b) => Order(a, b) < 0,
-            "<=" => static (_, a, b) => Order(a, b) <= 0,
-            ">" => static (_, a, b) => Order(a, b) > 0,
-            ">=" => static (_, a, b) => Order(a, b) >= 0,
+            "<" => static (document, a, b) => Order(document, a, b) < 0,
+            "<=" => static (document, a, b) => Order(document, a, b) <= 0,
+            ">" => static (document, a, b) => Order(document, a, b) > 0,
+            ">=" => static (document, a, b) => Order(document, a, b) >= 0,
             "=~" => IsMatch,
             _ => static (_, a, b) => a.IsEqual(b, static (x, y) => OrderNumbers(x, y) == 0),
         };
@@ -47,16 +47,21 @@ internal static class JsonFilter
     }
 
     // Returns null for values that have no order, such as a number and a string.
-    private static int? Order(JsonItem a, JsonItem b) => (a.Kind, b.Kind) switch
+    private static int? Order(RedisJson document, JsonItem a, JsonItem b) => (a.Kind, b.Kind) switch
     {
         (JsonValueKind.Number, JsonValueKind.Number) => OrderNumbers(a.Scalar.Span, b.Scalar.Span),
-        (JsonValueKind.String, JsonValueKind.String) =>
-            JsonText.Unquote(a.Scalar).Span.SequenceCompareTo(JsonText.Unquote(b.Scalar).Span),
+        (JsonValueKind.String, JsonValueKind.String) => OrderStrings(document, a.Scalar, b.Scalar),
         (JsonValueKind.True or JsonValueKind.False, JsonValueKind.True or JsonValueKind.False) =>
             (a.Kind == JsonValueKind.True).CompareTo(b.Kind == JsonValueKind.True),
         (JsonValueKind.Null, JsonValueKind.Null) => 0,
         _ => null,
     };
+
+    private static int OrderStrings(RedisJson document, ReadOnlyMemory<byte> a, ReadOnlyMemory<byte> b)
+    {
+        document.Charge(bytes: (long)a.Length + b.Length);
+        return JsonText.Unquote(a).Span.SequenceCompareTo(JsonText.Unquote(b).Span);
+    }
 
     private static int OrderNumbers(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b) =>
         JsonNumber.IsInteger(a) && JsonNumber.IsInteger(b)

@@ -179,9 +179,9 @@ internal static class JsonReadCommands
             var first = (int)Math.Max(start < 0 ? count + start : Math.Min(start, count - 1), 0);
             var end = (int)Math.Clamp(stop <= 0 ? count + stop : stop, 0, count);
             var wanted = JsonItem.Create(value, document);
+            document.Charge(items: first);
             foreach (var (index, item) in array.Children.Index().Take(first..Math.Max(first, end)))
             {
-                document.Charge(items: 1, bytes: Math.Min(item.Scalar.Length, value.Bytes.Length));
                 if (item.IsEqual(wanted, static (a, b) => a.SequenceEqual(b)))
                 {
                     return index;

@@ -1,3 +1,4 @@
+using System.IO.Hashing;
 using System.Runtime.InteropServices;
 using System.Text.Json;
 using System.Text.Unicode;
@@ -9,7 +10,7 @@ internal ref struct JsonCanonicalizer
 {
     private readonly ReadOnlySpan<byte> _input;
     private readonly FloatPrecision _precision;
-    private readonly List<int> _nameHashes = []; // Of the members so far of all objects that are open.
+    private readonly List<ulong> _nameHashes = []; // Of the members so far of all objects that are open.
     private Utf8JsonReader _reader;
     private byte[] _output;
     private int _length;
@@ -106,7 +107,7 @@ internal ref struct JsonCanonicalizer
             Write(_length > start ? ","u8 : []);
             var nameStart = _length;
             WriteString();
-            _nameHashes.Add(KeyComparer.HashKey(_output.AsSpan(nameStart.._length)));
+            _nameHashes.Add(XxHash3.HashToUInt64(_output.AsSpan(nameStart.._length)));
             Write(":"u8);
             _reader.Read();
             WriteValue(FloatPrecision.None);
@@ -114,35 +115,56 @@ internal ref struct JsonCanonicalizer
 
         var hashes = CollectionsMarshal.AsSpan(_nameHashes)[outerCount..];
         hashes.Sort();
+        HashSet<ulong>? repeated = null;
         for (var i = 1; i < hashes.Length; i++)
         {
             if (hashes[i] == hashes[i - 1])
             {
-                RemoveRepeatedNames(start);
-                break;
+                (repeated ??= []).Add(hashes[i]);
             }
+        }
+
+        if (repeated is not null)
+        {
+            RemoveRepeatedNames(start, repeated);
         }
 
         _nameHashes.RemoveRange(outerCount, hashes.Length);
         Write("}"u8);
     }
 
-    // A name keeps its first place, and gets its last value.
-    private void RemoveRepeatedNames(int start)
+    // A name keeps its first place, and gets its last value. Only those with a repeated hash take memory for that.
+    private void RemoveRepeatedNames(int start, HashSet<ulong> repeatedHashes)
     {
-        var members = new OrderedDictionary<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>>(KeyComparer.Instance);
-        for (ReadOnlyMemory<byte> rest = _output.AsSpan(start.._length).ToArray(); !rest.IsEmpty;)
+        ReadOnlyMemory<byte> text = _output.AsSpan(start.._length).ToArray();
+        var lastMembers = new Dictionary<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>>(KeyComparer.Instance);
+        foreach (var (name, member) in SplitMembers(text).Where(member => MayRepeat(member.Name)))
         {
-            var (valueStart, end) = JsonText.MeasureSlot(rest.Span);
-            members[rest[..valueStart]] = rest[..end];
-            rest = rest[Math.Min(end + 1, rest.Length)..];
+            lastMembers[name] = member;
         }
 
         _length = start;
-        foreach (var member in members.Values)
+        foreach (var (name, member) in SplitMembers(text))
         {
-            Write(_length > start ? ","u8 : []);
-            Write(member.Span);
+            var kept = member;
+            if (!MayRepeat(name) || lastMembers.Remove(name, out kept))
+            {
+                Write(_length > start ? ","u8 : []);
+                Write(kept.Span);
+            }
+        }
+
+        bool MayRepeat(ReadOnlyMemory<byte> name) => repeatedHashes.Contains(XxHash3.HashToUInt64(name.Span));
+
+        static IEnumerable<(ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte> Text)> SplitMembers(
+            ReadOnlyMemory<byte> rest)
+        {
+            while (!rest.IsEmpty)
+            {
+                var (valueStart, end) = JsonText.MeasureSlot(rest.Span);
+                yield return (rest[..(valueStart - 1)], rest[..end]);
+                rest = rest[Math.Min(end + 1, rest.Length)..];
+            }
         }
     }
 

@@ -214,6 +214,7 @@ public sealed class JsonItem
         var next = index < Count ? this[index] : null;
         var owner = next?._parent ?? FindLastRun();
         var slots = owner.GetSlots();
+        Document.Charge(bytes: slots.Count);
         JsonItem[] items = [.. texts.Select(text => owner.Adopt(default, text))];
         slots.InsertRange(next is null ? slots.Count : slots.IndexOf(next), items);
         owner.OnResized(items.Length);
@@ -239,6 +240,7 @@ public sealed class JsonItem
     /// <summary>Removes the items of an array that are before one index, and those from another on.</summary>
     public void Keep(int start, int end)
     {
+        Document.Charge(items: GetSlots().Count);
         var kept = new List<JsonItem>();
         var position = 0;
         foreach (var slot in GetSlots())
@@ -267,8 +269,10 @@ public sealed class JsonItem
 
     /// <summary>Compares two values. The order of an object's members does not matter.</summary>
     /// <param name="isSameNumber">Compares the texts of two numbers.</param>
-    public bool IsEqual(JsonItem other, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> isSameNumber) =>
-        Kind == other.Kind && Kind switch
+    public bool IsEqual(JsonItem other, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> isSameNumber)
+    {
+        (_document ?? other._document)?.Charge(items: 1, bytes: Math.Min(_text.Length, other._text.Length));
+        return Kind == other.Kind && Kind switch
         {
             JsonValueKind.Number => isSameNumber(_text.Span, other._text.Span),
             JsonValueKind.Array => Count == other.Count
@@ -278,6 +282,7 @@ public sealed class JsonItem
                 && Children.All(member => find(member.QuotedName)?.IsEqual(member, isSameNumber) == true),
             _ => _text.Span.SequenceEqual(other._text.Span),
         };
+    }
 
     internal static JsonItem CreateTop(RedisJson document, ReadOnlyMemory<byte> root, bool isChanged) =>
         new(document, parent: null, name: default, root) { Kind = JsonValueKind.Array, IsChanged = isChanged };

@@ -1,4 +1,5 @@
 using KvStore.Storage;
+using KvStore.Tests.Redis;
 using KvStore.Tests.Simulation;
 
 namespace KvStore.Tests.Storage;
@@ -17,6 +18,19 @@ public sealed class TruncatedEntryArchiveTests
         Assert.Equal(
             ["""{"version":7,"term":2,"deletes_all":true}"""],
             File.ReadAllLines(Assert.Single(Directory.GetFiles(folder.Path))));
+    }
+
+    [Fact]
+    public void A_document_is_saved_with_its_text()
+    {
+        using var folder = new TemporaryFolder();
+        using var store = new CommandHarness();
+        store.Run("JSON.SET", "k", "$", "[1,2]");
+
+        new TruncatedEntryArchive(folder.Path).Save([store.LastEntry!], DatabaseCatalog.Initial);
+
+        var line = Assert.Single(File.ReadAllLines(Assert.Single(Directory.GetFiles(folder.Path))));
+        Assert.EndsWith(""","key":"k","type":"Json","value":"[1,2]"}""", line, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -116,6 +116,10 @@ internal sealed class TruncatedEntryArchive(string directory)
         else
         {
             line["type"] = row.Type.ToString();
+            if (CollectionMetadata.Parser.ParseFrom(row.Value.Span).JsonRoot is { IsEmpty: false } document)
+            {
+                AddBytes(line, "value", document.Span);
+            }
         }
 
         return line;

@@ -12,7 +12,7 @@ internal static class KeyReader
     private const int ScanCount = 500;
     private const long NoSuchKey = -2; // A reply of PTTL and PEXPIRETIME.
 
-    private static readonly string[] ReadCommands = ["DUMP", "PTTL", "PEXPIRETIME"];
+    private static readonly byte[][] ReadCommands = [[.. "DUMP"u8], [.. "PTTL"u8], [.. "PEXPIRETIME"u8]];
 
     /// <summary>Lazily reads all keys of some databases. As with any <c>SCAN</c>, a key may come twice.</summary>
     public static IEnumerable<RdbKey> ReadAll(RedisEndpoint server, IEnumerable<int> databases)
@@ -127,7 +127,7 @@ internal static class KeyReader
 
     /// <summary>Returns the commands whose replies <see cref="ParseKey"/> takes.</summary>
     public static List<ReadOnlyMemory<byte>[]> CreateReads(IEnumerable<ReadOnlyMemory<byte>> names) =>
-        [.. names.SelectMany(name => ReadCommands.Select(command => RespClient.Command(command, name)))];
+        [.. from name in names from command in ReadCommands select new ReadOnlyMemory<byte>[] { command, name }];
 
     /// <summary>Builds a key from its three replies. Returns null if the key is missing or about to expire.</summary>
     public static RdbKey? ParseKey(ReadOnlyMemory<byte> name, ReadOnlySpan<Reply> replies)

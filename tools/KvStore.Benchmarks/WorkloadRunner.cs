@@ -60,7 +60,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
 
     /// <summary>
     /// Sends KvStore a mix of many workloads' requests. .NET optimizes a method only seconds after its first call, and
-    /// so later than a short round would end.
+    /// so later than a short round would end. The keys are then deleted, because the other stores lack those writes.
     /// </summary>
     public async Task WarmUpAsync(List<Workload> workloads, CancellationToken cancellationToken)
     {
@@ -69,6 +69,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
             try
             {
                 await WarmUpAsync(system, workloads.FindAll(system.Runs), cancellationToken);
+                await FlushAsync(system.Cluster.Store, cancellationToken);
             }
             catch (AnalysisException)
             {
@@ -126,10 +127,15 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
             return;
         }
 
-        await RedisReplicationGroup.ExecuteAsync(store.RedisEndPoint, "FLUSHALL", cancellationToken);
-        _loaded.RemoveWhere(loaded => loaded.Cluster == store);
+        await FlushAsync(store, cancellationToken);
         await LoadAsync(system, data, cancellationToken);
         await ResourceUsage.ReadWhenIdleAsync(store, cancellationToken);
+    }
+
+    private async Task FlushAsync(LocalCluster store, CancellationToken cancellationToken)
+    {
+        await RedisReplicationGroup.ExecuteAsync(store.RedisEndPoint, "FLUSHALL", cancellationToken);
+        _loaded.RemoveWhere(loaded => loaded.Cluster == store);
     }
 
     private async Task LoadAsync(WorkloadSystem system, DataSet? data, CancellationToken cancellationToken)

@@ -13,6 +13,7 @@ COPY src/KvStore.Resp/KvStore.Resp.csproj src/KvStore.Resp/
 COPY src/KvStore.Rdb/KvStore.Rdb.csproj src/KvStore.Rdb/
 COPY src/KvStore.Commands/KvStore.Commands.csproj src/KvStore.Commands/
 COPY src/KvStore.Scripting/KvStore.Scripting.csproj src/KvStore.Scripting/
+COPY src/KvStore.Search/KvStore.Search.csproj src/KvStore.Search/
 COPY src/KvStore.Transport/KvStore.Transport.csproj src/KvStore.Transport/
 COPY src/KvStore.Proxy/KvStore.Proxy.csproj src/KvStore.Proxy/
 COPY src/KvStore.Backup/KvStore.Backup.csproj src/KvStore.Backup/
@@ -29,6 +30,7 @@ COPY src/KvStore.Resp src/KvStore.Resp
 COPY src/KvStore.Rdb src/KvStore.Rdb
 COPY src/KvStore.Commands src/KvStore.Commands
 COPY src/KvStore.Scripting src/KvStore.Scripting
+COPY src/KvStore.Search src/KvStore.Search
 COPY src/KvStore.Transport src/KvStore.Transport
 COPY src/KvStore.Proxy src/KvStore.Proxy
 COPY src/KvStore.Backup src/KvStore.Backup

@@ -6,6 +6,7 @@ using KvStore.Node.Execution;
 using KvStore.Node.Integrity;
 using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
+using KvStore.Search;
 using KvStore.Storage;
 
 namespace KvStore.Node.Replication;
@@ -69,6 +70,9 @@ internal sealed class Replica
         Commands = new CommandQueue(options.Limits, store.State.LogTail, Pacer, Clock, time, threads);
         Executor = new CommandExecutor(store.State.LogTail, runner, Clock, log);
         Expiration = new ExpirationSweeper(store, Commands, Clock);
+        IndexBuilds = new IndexBuildDriver(store.State.LogTail, Commands, Clock);
+        Search = new SearchEngine(store.State.Visible, time);
+        store.State.Indexer = Search;
         _clockStepper = new ClockStepper(Raft, store.State.LogTail, Commands, log);
         _writes = new PendingWrites(Raft, Commands, Statistics);
         _reads = new PendingReads(RaftNode, options.WriteTimeout);
@@ -195,6 +199,10 @@ internal sealed class Replica
 
     /// <summary>The sweeper of expired keys, which the owner of the loop calls periodically.</summary>
     public ExpirationSweeper Expiration { get; }
+
+    public IndexBuildDriver IndexBuilds { get; }
+
+    public SearchEngine Search { get; }
 
     /// <summary>Keeps the databases within their limits while this node leads.</summary>
     public Evictor Evictor { get; }

@@ -21,6 +21,10 @@ internal sealed partial class ShardMonitor(
     TimeProvider time,
     ILogger logger) : BackgroundService
 {
+    /// <summary>Why a cluster with a search index gets no shards.</summary>
+    public const string HasIndexProblem =
+        "The cluster has a search index, and a query cannot span shards. Delete the index with FT.DROPINDEX first.";
+
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan StartupPollInterval = TimeSpan.FromMilliseconds(250);
 
@@ -130,9 +134,11 @@ internal sealed partial class ShardMonitor(
         {
             report = report with
             {
-                Problem = $"{map.Self} has keys from before it was a shard. Start it without SHARD and SHARDS (in "
-                    + "Aspire, without WithShards), and run kvstore shard convert to make it the first shard. "
-                    + "All others must start empty.",
+                Problem = context.Replica.Store.State.LogTail.Catalog.Indexes.IsEmpty
+                    ? $"{map.Self} has keys from before it was a shard. Start it without SHARD and SHARDS (in "
+                        + "Aspire, without WithShards), and run kvstore shard convert to make it the first shard. "
+                        + "All others must start empty."
+                    : $"{map.Self} cannot become a shard. Start it without SHARD and SHARDS. {HasIndexProblem}",
             };
         }
 

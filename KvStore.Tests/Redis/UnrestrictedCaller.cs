@@ -29,6 +29,15 @@ internal sealed class UnrestrictedCaller : IRedisCaller
 
     public string? ReadOnlyError => null;
 
+    public string? UserName => "default";
+
+    public bool CanAccessPrefix(Arguments request, ReadOnlyMemory<byte> prefix, KeyAccess access, Transaction txn) =>
+        true;
+
+    public Func<ReadOnlyMemory<byte>, bool> CreateKeyFilter(Arguments request, Transaction txn) => static _ => true;
+
+    public void Defer(Transaction txn, Action effect) => effect();
+
     public static MemoryBudget CreateBudget(long bytes) =>
         new(bytes, TimeProvider.System, NullLogger<MemoryBudget>.Instance);
 

@@ -34,6 +34,9 @@ public static class FormatVersions
     /// <summary>The first format in which a key can hold a JSON document.</summary>
     public const int Json = 11;
 
+    /// <summary>The first format in which the catalog can list search indexes.</summary>
+    public const int Search = 11;
+
     /// <summary>The latest format that this release can read.</summary>
     public const int Latest = 11;
 }

@@ -28,6 +28,9 @@ internal sealed class AclSelector
     /// <summary>Whether the selector grants read access to every key.</summary>
     public bool CanReadAllKeys => _keys.Contains("*"u8, KeyAccess.Read);
 
+    /// <summary>The key patterns.</summary>
+    public PatternList Keys => _keys;
+
     /// <summary>The command rules, as <c>ACL GETUSER</c> reports them.</summary>
     public string CommandRules =>
         string.Join(' ', _commandRules.Select(rule => rule.ToString()).Prepend(_allowsByDefault ? "+@all" : "-@all"));

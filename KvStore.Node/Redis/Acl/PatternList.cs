@@ -70,6 +70,22 @@ internal sealed class PatternList
         return false;
     }
 
+    /// <summary>Returns whether a single pattern grants the access to every name that starts with a prefix.</summary>
+    public bool AllowsPrefix(ReadOnlySpan<byte> prefix, KeyAccess access, MatchBudget budget)
+    {
+        foreach (var (pattern, granted) in _entries.Values)
+        {
+            // A final star matches whatever follows, unless it is escaped or in a class.
+            var isOpen = pattern is [.., (byte)'*'] and not [.., (byte)'\\', _] && !pattern.Contains((byte)'[');
+            if (isOpen && (granted & access) == access && Glob.IsMatch(pattern, prefix, budget))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
     /// <summary>Returns the ACL rules that recreate the list.</summary>
     /// <param name="marker"><c>~</c> for keys, <c>&amp;</c> for channels.</param>
     public string FormatRules(char marker) => string.Join(

@@ -171,6 +171,21 @@ internal sealed class User(string name, ByteString id)
             selector => selector.CanReadAllKeys && selector.Check(command, request, budget) is null);
     }
 
+    /// <summary>Returns whether a request has an access to every key that starts with a prefix.</summary>
+    public bool CanAccessPrefix(
+        Command command, Arguments request, ReadOnlyMemory<byte> prefix, KeyAccess access, Transaction txn) =>
+        !IsRestricted
+        || FindSelectors(command, request, txn)
+            .Exists(selector => selector.Keys.AllowsPrefix(prefix.Span, access, new MatchBudget(txn)));
+
+    /// <summary>Returns a test of whether a request may read a key that it does not name.</summary>
+    public Func<ReadOnlyMemory<byte>, bool> CreateKeyFilter(Command command, Arguments request, Transaction txn)
+    {
+        var selectors = FindSelectors(command, request, txn);
+        return key =>
+            selectors.Exists(selector => selector.Keys.Allows(key.Span, KeyAccess.Read, new MatchBudget(txn)));
+    }
+
     /// <summary>Returns whether the user may subscribe to a channel or a pattern.</summary>
     public bool CanSubscribe(ReadOnlyMemory<byte> name, bool isPattern)
     {
@@ -226,5 +241,11 @@ internal sealed class User(string name, ByteString id)
         }
 
         return null;
+    }
+
+    private List<AclSelector> FindSelectors(Command command, Arguments request, Transaction txn)
+    {
+        var budget = new MatchBudget(txn);
+        return _selectors.FindAll(selector => selector.Check(command, request, budget) is null);
     }
 }

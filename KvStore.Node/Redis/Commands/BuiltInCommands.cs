@@ -1,5 +1,6 @@
 using KvStore.Commands;
 using KvStore.Node.Sharding;
+using KvStore.Search;
 
 namespace KvStore.Node.Redis;
 
@@ -15,6 +16,7 @@ internal static class BuiltInCommands
     private static Command[] GetAll() =>
     [
         .. DataCommands.GetAll(),
+        .. SearchCommands.All,
         .. ScriptCommands.All,
         .. FunctionCommands.All,
         .. AclCommands.All,

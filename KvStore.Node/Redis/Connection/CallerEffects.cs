@@ -16,6 +16,9 @@ internal sealed class CallerEffects(MonitorFeed monitors, bool isReader) : ISide
     /// <summary>The entries for <c>ACL LOG</c>, or null.</summary>
     public PendingDenials? Denials { get; set; }
 
+    /// <summary>What the commands have deferred, or null.</summary>
+    public Action? Deferred { get; set; }
+
     /// <summary>Returns the memory that the effects of a transaction hold until they are applied.</summary>
     public static int GetMemoryBytes(Transaction txn) =>
         (txn.SideEffects as CallerEffects)?._monitorLines?.Capacity ?? 0;
@@ -46,6 +49,8 @@ internal sealed class CallerEffects(MonitorFeed monitors, bool isReader) : ISide
     public void Apply()
     {
         Denials?.Apply();
+        Deferred?.Invoke();
+        Deferred = null;
         if (_monitorLines is not null)
         {
             monitors.Feed(_monitorLines.WrittenMemory, isReader);

@@ -27,6 +27,7 @@ internal static class HandlerLimits
         try
         {
             var reply = handler(txn, request);
+            txn.UpdateIndexes();
             if (!txn.Budget.IsTooLarge)
             {
                 var bytes = reply.CountTextBytes();

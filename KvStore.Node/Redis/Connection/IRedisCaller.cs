@@ -1,6 +1,7 @@
 using KvStore.Commands;
 using KvStore.Resp;
 using KvStore.Scripting;
+using KvStore.Search;
 using KvStore.Storage;
 using KvStore.Transport;
 
@@ -10,7 +11,7 @@ namespace KvStore.Node.Redis;
 /// The client on whose behalf a transaction executes. Scripts and <c>EXEC</c> need it for ACL checks that cannot be
 /// made before execution.
 /// </summary>
-internal interface IRedisCaller : IDataCaller, IScriptCaller
+internal interface IRedisCaller : ISearchCaller, IScriptCaller
 {
     /// <summary>The command table in which the client's nested commands are looked up.</summary>
     CommandTable Commands { get; }

@@ -2,6 +2,7 @@ using System.Net;
 using KvStore.Commands;
 using KvStore.Node.ExactlyOnce;
 using KvStore.Resp;
+using KvStore.Search;
 using KvStore.Storage;
 using KvStore.Transport;
 using Microsoft.AspNetCore.Connections;
@@ -282,6 +283,17 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
 
     bool IDataCaller.CanReadAllKeys(Arguments request, Transaction txn) =>
         Session.User is { } user && user.CanReadAllKeys(Server.Commands.Get(request), request, txn);
+
+    string? ISearchCaller.UserName => Session.User?.Name;
+
+    bool ISearchCaller.CanAccessPrefix(
+        Arguments request, ReadOnlyMemory<byte> prefix, KeyAccess access, Transaction txn) =>
+        Session.User is { } user && user.CanAccessPrefix(Server.Commands.Get(request), request, prefix, access, txn);
+
+    Func<ReadOnlyMemory<byte>, bool> ISearchCaller.CreateKeyFilter(Arguments request, Transaction txn) =>
+        Session.User?.CreateKeyFilter(Server.Commands.Get(request), request, txn) ?? (static _ => false);
+
+    void ISearchCaller.Defer(Transaction txn, Action effect) => CallerEffects.GetOrCreate(txn, this).Deferred += effect;
 
     int IRedisCaller.CountReceivers(Publication publication, Transaction txn) =>
         Server.PubSub.CountReceivers(publication, txn);

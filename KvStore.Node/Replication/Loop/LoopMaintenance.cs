@@ -23,7 +23,7 @@ internal sealed class LoopMaintenance(
     {
         replica.Evictor.IsPaused = () => pause.IsActive;
         using var detached = ExecutionContext.SuppressFlow();
-        _running = Task.Run(RunAsync);
+        _running = Task.WhenAll(Task.Run(RunAsync), Task.Run(MaintainSearchAsync));
     }
 
     /// <summary>Returns each follower's lag; nothing unless this node leads. It can read the disk.</summary>
@@ -45,14 +45,41 @@ internal sealed class LoopMaintenance(
             [.. followers.Select(peer => (peer.NodeId, peer.LagEntries, replica.Views.CreateLagReader(peer)))];
     }
 
+    // Apart from the rest, because linking vectors into a graph can keep a thread busy for minutes.
+    private async Task MaintainSearchAsync()
+    {
+        while (!_stopping.IsCancellationRequested)
+        {
+            try
+            {
+                if (replica.Search.Tidy())
+                {
+                    await Task.Factory.StartNew(
+                        () => replica.Search.LinkVectors(_stopping.Token),
+                        CancellationToken.None,
+                        TaskCreationOptions.LongRunning,
+                        TaskScheduler.Default);
+                }
+
+                await Task.Delay(SweepInterval, time, _stopping.Token)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+            catch (Exception e)
+            {
+                thread.FailFast($"the maintenance of its search indexes failed: {e}");
+            }
+        }
+    }
+
     private async Task RunAsync()
     {
         for (var round = 0L; !_stopping.IsCancellationRequested; round++)
         {
             try
             {
-                var hasMoreExpired = !pause.IsActive && replica.Expiration.Sweep(replica.Status.IsLeader);
-                if (!hasMoreExpired || round % (SweepInterval.Ticks / BacklogSweepInterval.Ticks) == 0)
+                var hasBacklog = !pause.IsActive && replica.Expiration.Sweep(replica.Status.IsLeader);
+                hasBacklog |= !pause.IsActive && replica.IndexBuilds.Advance(replica.Status.IsLeader);
+                if (!hasBacklog || round % (SweepInterval.Ticks / BacklogSweepInterval.Ticks) == 0)
                 {
                     replica.Store.State.FitCacheToEngine(); // It visits every file.
                     _idleTimeUpdater.Update(replica.Status);
@@ -63,7 +90,7 @@ internal sealed class LoopMaintenance(
                     replica.Post(_ => SampleFollowerLags());
                 }
 
-                await Task.Delay(hasMoreExpired ? BacklogSweepInterval : SweepInterval, time, _stopping.Token)
+                await Task.Delay(hasBacklog ? BacklogSweepInterval : SweepInterval, time, _stopping.Token)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
             catch (StorageException e)

@@ -148,13 +148,14 @@ internal static class MoveEndpoints
 
     private static async Task<IResult> ConvertAsync(CommandQueue commands)
     {
+        var isAllowed = true;
         var command = new PendingCommand(key: default, arrivedAt: 0)
         {
-            Execute = SlotOperations.AllowSharding,
+            Execute = txn => isAllowed = txn.TryAllowSharding(),
             RequiresCommit = true,
         };
-        return await commands.RunAsync(command) is WriteResult.Success
-            ? Results.NoContent()
+        return await commands.RunAsync(command) is WriteResult.Success ? Results.NoContent()
+            : !isAllowed ? ApiProblem.Unprocessable(ShardMonitor.HasIndexProblem)
             : ApiProblem.Unavailable("The change was not confirmed. Try again.");
     }
 }

@@ -619,6 +619,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
                 if (world.Time.Now >= _busyUntil)
                 {
                     replica.Expiration.Sweep(replica.Status.IsLeader);
+                    replica.IndexBuilds.Advance(replica.Status.IsLeader);
                 }
 
                 world.Time.Schedule(ExpirationSweepInterval, sweep!);

@@ -78,4 +78,7 @@ public enum AclCategories
 
     /// <summary>Commands on JSON documents.</summary>
     Json = 1 << 22,
+
+    /// <summary>Commands on search indexes.</summary>
+    Search = 1 << 23,
 }

@@ -18,6 +18,14 @@ public static class UnsupportedCommands
         "asking" or "trimslots" => "no slot is ever split between two shards",
         "debug" or "pfdebug" or "pfselftest" => "it exists only to test Redis itself",
         "migrate" => "use 'kvstore export' to copy all keys, or DUMP and RESTORE to copy one",
+        "ft.config" => "search has no settings; pass DIALECT or TIMEOUT with a query",
+        "ft.drop" => "use FT.DROPINDEX",
+        "ft.tagvals" => "use FT.AGGREGATE with GROUPBY",
+        "ft.hybrid" => "use FT.SEARCH with a query before =>[KNN ...]",
+        "ft.explain" or "ft.explaincli" or "ft.profile" => "search has no reports on a query's plan",
+        "ft.spellcheck" or "ft.dictadd" or "ft.dictdel" or "ft.dictdump" => "search for %word% to allow for a typo",
+        "ft.sugadd" or "ft.sugget" or "ft.sugdel" or "ft.suglen" => "search for word* to complete a word",
+        "ft.synupdate" or "ft.syndump" => "list the synonyms in the query, as in (sofa|couch)",
         _ => null,
     };
 }

@@ -221,7 +221,14 @@ internal sealed class CacheWriter(StateCache cache)
 
         for (var i = 0; i < entry.DroppedCollectionIds.Count; i++)
         {
-            AddChange(added, ElementRow.CreateKey(entry.DroppedCollectionIds[i].Span, default), created: null);
+            var prefix = ElementRow.CreateKey(entry.DroppedCollectionIds[i].Span, default);
+            AddChange(added, prefix, created: null);
+            Cache.Journals.TryRemove(prefix, out _);
+        }
+
+        if (entry.DeletesAll)
+        {
+            Cache.Journals.Clear();
         }
     }
 
@@ -242,6 +249,10 @@ internal sealed class CacheWriter(StateCache cache)
             {
                 tree.Changes = new CollectionChange(added, tree.Changes);
                 _addedItems.Add(tree);
+                if (tree.Id.IsIndex && Cache.Journals.TryGetValue(tree.Id.Prefix, out var journal))
+                {
+                    journal.Add(tree.Id, added.Entry);
+                }
             }
         }
     }

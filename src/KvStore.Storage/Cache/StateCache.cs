@@ -31,6 +31,9 @@ internal sealed class StateCache(
 
     public CachedTree ExpiryTree { get; } = CachedTree.GetOrAdd(table, TreeId.ExpiryIndex, changes);
 
+    /// <summary>The collections whose writes are being followed, by their prefix.</summary>
+    public ConcurrentDictionary<ReadOnlyMemory<byte>, RowJournal> Journals { get; } = new(KeyComparer.Instance);
+
     /// <summary>Whether the data is so large that values can be in blob files.</summary>
     public bool HasLargeData => engine.MinBlobBytes < int.MaxValue;
 
@@ -169,6 +172,34 @@ internal sealed class StateCache(
         }
 
         return change?.Owner.Position ?? Entries.AppliedPosition;
+    }
+
+    /// <summary>Returns the journal of a search index's tree. A new one starts with the unapplied entries.</summary>
+    public RowJournal GetJournal(TreeId id)
+    {
+        if (Journals.TryGetValue(id.Prefix, out var journal))
+        {
+            return journal;
+        }
+
+        lock (Table.GetLock(id.Hash))
+        {
+            var entries = new Stack<Entry>();
+            var change = (Table.Find(id.Prefix, id.Hash) as CachedTree)?.Changes;
+            for (; change is not null; change = change.Older)
+            {
+                entries.Push(change.Owner.Entry);
+            }
+
+            journal = new RowJournal();
+            journal.StartAfter(Entries.AppliedIndex); // Read last, because an apply may have cut the list meanwhile.
+            foreach (var entry in entries)
+            {
+                journal.Add(id, entry);
+            }
+
+            return Journals.GetOrAdd(id.Prefix, journal);
+        }
     }
 
     /// <summary>Loads rows from disk into a reader's tree and into the cache.</summary>

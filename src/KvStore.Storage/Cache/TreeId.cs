@@ -24,6 +24,8 @@ internal readonly struct TreeId(byte[] prefix)
 
     public bool IsReserved => ElementRow.IsReservedKey(Prefix);
 
+    public bool IsIndex => ElementRow.IsIndexKey(Prefix);
+
     public bool HoldsClientData => IsCollection && ElementRow.IsCollectionId(CollectionId);
 
     public ReadOnlySpan<byte> CollectionId => Prefix.AsSpan(1);

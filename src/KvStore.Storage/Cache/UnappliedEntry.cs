@@ -22,6 +22,10 @@ internal sealed class UnappliedEntry(
     public (long Index, long TimeMs) LastWrite { get; } =
         entry.IsWrite || previous is null ? (entry.Index, entry.TimeMs) : previous.LastWrite;
 
+    /// <summary>The last entry up to here that writes rows of a search index; 0 if none is known.</summary>
+    public long LastSearchWrite { get; } =
+        !catalog.Indexes.IsEmpty && entry.WritesIndexRows() ? entry.Index : previous?.LastSearchWrite ?? 0;
+
     /// <summary>The counts after this entry and all before it.</summary>
     public NamespaceCounts Counts { get; set; } = counts;
 

@@ -107,6 +107,10 @@ public sealed partial class Entry
         return Enumerable.Range(0, KeyCount).Select(i => WithWholeString(GetRow(i), strings));
     }
 
+    /// <summary>Returns whether the entry writes rows of a search index, which would be its last.</summary>
+    internal bool WritesIndexRows() =>
+        Block is { Count: > 0 } block && ElementRow.IsIndexKey(block.GetKey(block.Count - 1));
+
     /// <summary>Returns the catalog that the entry writes, or null if it leaves the catalog alone.</summary>
     internal DatabaseCatalog? FindCatalog()
     {

@@ -1,3 +1,5 @@
+using System.Collections.Immutable;
+
 namespace KvStore.Storage;
 
 /// <summary>
@@ -8,8 +10,8 @@ namespace KvStore.Storage;
 /// The catalog is one row of the state machine, so snapshots and backups include it. Until that row is written,
 /// database n is in namespace n. A flushed database gets a namespace that has never been used, and the keys of its
 /// abandoned namespace are deleted in the background by active expiration.
-/// The catalog also holds <see cref="KeyspaceEvents"/>, <see cref="Eviction"/>, <see cref="Slots"/> and the
-/// <see cref="Clock"/>, because every transaction has it at hand and validates it.
+/// The catalog also holds <see cref="KeyspaceEvents"/>, <see cref="Eviction"/>, <see cref="Slots"/>, the
+/// <see cref="Clock"/> and the <see cref="Indexes"/>, because every transaction has it at hand and validates it.
 /// </remarks>
 public sealed class DatabaseCatalog
 {
@@ -43,6 +45,7 @@ public sealed class DatabaseCatalog
         KeyspaceEvents = stored.HasKeyspaceEvents ? (KeyspaceEventFlags)stored.KeyspaceEvents : null;
         Eviction = EvictionSettings.Decode(stored.Eviction);
         Slots = stored.Slots is null ? null : SlotMap.Decode(stored.Slots);
+        Indexes = [.. stored.Indexes];
         Clock = new([.. stored.ClockSteps.Select(step => new ClockStep(step.AtMs, step.OffsetMs))]);
     }
 
@@ -67,6 +70,9 @@ public sealed class DatabaseCatalog
     /// <summary>Converts between cluster time and Unix time. It has the latest steps of the wall clocks.</summary>
     public ClockSteps Clock { get; }
 
+    /// <summary>The search indexes of all databases. They must not be modified.</summary>
+    public ImmutableArray<StoredIndex> Indexes { get; }
+
     /// <summary>Whether the operator has agreed that the store becomes the first shard, with its keys.</summary>
     public bool AllowsSharding => _stored.AllowsSharding;
 
@@ -78,6 +84,7 @@ public sealed class DatabaseCatalog
         && _stored.Databases.DistinctBy(database => database.Namespace).Count() == DatabaseCount
         && _stored.Databases.All(database => database.Namespace >= 0 && database.Namespace < _stored.NextNamespace)
         && _stored.Eviction.All(EvictionSettings.IsValid)
+        && Indexes.All(index => index.IsValid)
         && (Slots is null || SlotMap.FindError(Slots.Ranges) is null);
 
     internal static DatabaseCatalog Decode(in StateRow row, long term = 0)
@@ -196,6 +203,14 @@ public sealed class DatabaseCatalog
             stored.Parameters[name] = value;
         }
 
+        return new DatabaseCatalog(stored, Index);
+    }
+
+    internal DatabaseCatalog WithIndexes(IEnumerable<StoredIndex> indexes)
+    {
+        var stored = _stored.Clone();
+        stored.Indexes.Clear();
+        stored.Indexes.AddRange(indexes);
         return new DatabaseCatalog(stored, Index);
     }
 

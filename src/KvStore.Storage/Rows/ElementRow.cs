@@ -10,6 +10,9 @@ public static class ElementRow
     /// <summary>The first byte of element keys. Elements sort after every <see cref="StoredKey"/>.</summary>
     internal const byte Marker = 0xFE;
 
+    /// <summary>The first byte of the IDs of search indexes, whose rows thus sort after all others.</summary>
+    internal const byte IndexMarker = 0xFF;
+
     internal const int IdBytes = 16;
 
     /// <summary>The length of the marker and the ID.</summary>
@@ -39,6 +42,9 @@ public static class ElementRow
     /// <summary>Returns whether a row belongs to a reserved collection, which deleting all keys leaves alone.</summary>
     internal static bool IsReservedKey(ReadOnlySpan<byte> key) =>
         IsElementKey(key) && key.SequenceCompareTo(ReservedEnd) < 0;
+
+    /// <summary>Returns whether a row belongs to a search index.</summary>
+    internal static bool IsIndexKey(ReadOnlySpan<byte> key) => key is [Marker, IndexMarker, ..];
 
     /// <summary>Returns whether an ID can be that of a client's collection.</summary>
     internal static bool IsCollectionId(ReadOnlySpan<byte> id) =>

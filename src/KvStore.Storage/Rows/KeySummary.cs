@@ -23,7 +23,7 @@ public readonly record struct KeySummary(DataType? Type, long ExpiresAtMs, long 
     internal bool Exists => Type is not null;
 
     /// <summary>The earlier of the two times, under which the expiry index lists the key; 0 if none.</summary>
-    internal long NextExpiryMs =>
+    public long NextExpiryMs =>
         FieldExpiryMs > 0 && (ExpiresAtMs == 0 || FieldExpiryMs < ExpiresAtMs) ? FieldExpiryMs : ExpiresAtMs;
 
     internal int EncodedBytes => 1 + (ExpiresAtMs == 0 ? 0 : sizeof(long)) + (FieldExpiryMs == 0 ? 0 : sizeof(long));
@@ -31,7 +31,8 @@ public readonly record struct KeySummary(DataType? Type, long ExpiresAtMs, long 
     internal static KeySummary Of(in StateRow row) =>
         row.IsDeleted ? Missing : Of(row.Type, row.ExpiresAtMs, row.Value.Span);
 
-    internal static KeySummary Of(in ReadResult row) =>
+    /// <summary>Summarizes the result of a read.</summary>
+    public static KeySummary Of(in ReadResult row) =>
         row.Value is { } value ? Of(row.Type, row.ExpiresAtMs, value.Span) : Missing;
 
     /// <summary>Summarizes a row in its stored form.</summary>
@@ -39,7 +40,7 @@ public readonly record struct KeySummary(DataType? Type, long ExpiresAtMs, long 
         Of(StateRow.DecodeType(row), StateRow.DecodeExpiry(row), row[StateRow.HeaderBytes..]);
 
     /// <summary>Decodes the summary at the start of a span.</summary>
-    internal static KeySummary Decode(ReadOnlySpan<byte> encoded)
+    public static KeySummary Decode(ReadOnlySpan<byte> encoded)
     {
         var type = encoded[0] & TypeMask;
         var hasExpiry = (encoded[0] & HasExpiryFlag) != 0;

@@ -3,7 +3,7 @@ using System.Runtime.CompilerServices;
 namespace KvStore.Storage;
 
 /// <summary>Reads and writes the variable-length integers of Protocol Buffers in place.</summary>
-internal static class Varint
+public static class Varint
 {
     /// <summary>Reads a varint, and advances the position past it. The end of the bytes also ends the number.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]

@@ -44,6 +44,9 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     /// <inheritdoc cref="StateMachine.DefaultKeyspaceEvents"/>
     internal KeyspaceEventFlags DefaultKeyspaceEvents => state.DefaultKeyspaceEvents;
 
+    /// <inheritdoc cref="StateMachine.Indexer"/>
+    public object? Indexer => state.Indexer;
+
     /// <summary>The limits and the eviction policies that apply to the view.</summary>
     public EvictionSettings Eviction => GetEviction(Catalog);
 
@@ -77,7 +80,7 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     /// <param name="wantedBytes">The new size of the loan; 0 to end it.</param>
     /// <returns>The size of the loan, which is less than was wanted if the cache cannot spare more.</returns>
     public long ResizeCacheLoan(long currentBytes, long wantedBytes) =>
-        currentBytes == wantedBytes ? currentBytes : Cache.Table.ResizeLoan(currentBytes, wantedBytes);
+        currentBytes == wantedBytes ? currentBytes : PartialCache.Table.ResizeLoan(currentBytes, wantedBytes);
 
     /// <summary>Reads one <see cref="StoredKey"/>, even if it has expired.</summary>
     /// <param name="cacheOnly">

@@ -138,6 +138,12 @@ public sealed class StateMachine
     /// <summary>What applies while <see cref="DatabaseCatalog.KeyspaceEvents"/> is null. Set at startup.</summary>
     public KeyspaceEventFlags DefaultKeyspaceEvents { get; set; }
 
+    /// <summary>
+    /// The <c>IIndexer</c> of the transactions, a type of the layer above. Without it, a key that a search index covers
+    /// cannot be written.
+    /// </summary>
+    public object? Indexer { get; set; }
+
     /// <summary>What applies where <see cref="DatabaseCatalog.Eviction"/> says nothing. Set at startup.</summary>
     public EvictionSettings DefaultEviction { get; set; } = EvictionSettings.None;
 
@@ -354,6 +360,12 @@ public sealed class StateMachine
             {
                 Expose(Entries.Find(earlier)!);
             }
+        }
+
+        // So is a write to a search index. A query reads the index as of one entry, and its documents must agree.
+        while (Entries.VisibleIndex < target.LastSearchWrite)
+        {
+            Expose(Entries.Find(Entries.VisibleIndex + 1)!);
         }
 
         Expose(target);

@@ -70,6 +70,7 @@ public static class ActiveExpiration
                 txn.DeleteRow(key);
             }
 
+            txn.UpdateIndexes();
             txn.Clock.NextExpiryMs = long.MaxValue; // Whatever expires meanwhile is left to the next sweep.
             if (remainingFields <= 0 || txn.Budget.WrittenBytes >= MaxBytesPerEntry)
             {

@@ -39,10 +39,11 @@ public struct DataGrowth
     internal void CountWrite() => HasAddedData |= IsAddingData;
 
     /// <summary>Counts the size of a write to an element.</summary>
-    internal void CountElementWrite(int bytes, bool isDeletion)
+    /// <param name="isIndexRow">Whether it is a row of a search index, whose deletion works off no queue.</param>
+    internal void CountElementWrite(int bytes, bool isDeletion, bool isIndexRow)
     {
         _elementGrowthBytes += isDeletion ? -bytes : bytes;
-        _hasDeletedElements |= isDeletion && !IsAddingData;
+        _hasDeletedElements |= isDeletion && !IsAddingData && !isIndexRow;
     }
 
     /// <summary>Declares that a write replaces an element, so that only the difference counts as growth.</summary>

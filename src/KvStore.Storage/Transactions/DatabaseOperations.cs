@@ -12,17 +12,21 @@ public static class DatabaseOperations
         }
     }
 
-    /// <summary>Deletes every key of the selected database, in constant time.</summary>
+    /// <summary>Deletes every key and search index of the selected database, in constant time.</summary>
     public static void ClearDatabase(this Transaction txn)
     {
         // Range deletions are much cheaper than sweeping an abandoned namespace, but cannot tell the databases apart.
-        if (txn.Keyspace.Namespaces.All(ns => ns == txn.Namespace || txn.Catalog.FindDatabase(ns) is null))
+        if (txn.Keyspace.Namespaces.All(ns => ns == txn.Namespace || txn.Catalog.FindDatabase(ns) is null)
+            && txn.Catalog.Indexes.All(index => index.Namespace == txn.Namespace))
         {
             // After earlier writes, another database may be empty only because this transaction has emptied it.
             var isFirstWrite = txn.Budget.WriteCount == 0;
             txn.DeleteAll(isFirstWrite ? txn.Database : null);
+            return;
         }
-        else if (txn.Keyspace.RowCount > 0)
+
+        txn.DropIndexes(index => index.Namespace == txn.Namespace);
+        if (txn.Keyspace.RowCount > 0)
         {
             txn.PutCatalog(txn.Catalog.Clear(txn.Database));
             txn.GuardMoveFromFlush();

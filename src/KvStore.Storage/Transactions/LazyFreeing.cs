@@ -43,7 +43,7 @@ public sealed class LazyFreeing(Transaction txn)
     {
         // The entry that has listed a collection may not be committed. If it is lost, the collection is alive again.
         var list = txn.OpenUnreferencedRows(ElementRow.FreeListId);
-        txn.AddToReadSet(list);
+        txn.AddToReadSet(list.Id);
         var rows = list.Scan(KeyRange.All, limit: RowsPerSweep).ToList();
         foreach (var row in rows.TakeWhile(_ => txn.Budget.WrittenBytes < MaxBytesPerSweep))
         {

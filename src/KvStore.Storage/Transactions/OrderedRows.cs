@@ -36,6 +36,7 @@ public sealed class OrderedRows
     private RowTree _treeBeforeLoads;
     private long _unevictedBytes; // What _tree had beyond _treeBeforeLoads when it last let go.
     private int _loadBytes = FirstLoadBytes;
+    private long? _tailSequence; // Set if the rows follow the log's tail: the sequence number when Version was read.
 
     /// <param name="version">The log index as of which the rows are read; see <see cref="TreeId"/>.</param>
     internal OrderedRows(Transaction txn, TreeId id, long version)
@@ -50,7 +51,10 @@ public sealed class OrderedRows
     /// <summary>A hash that tells these rows from those of other collections, within one process.</summary>
     public int IdHash => Id.Hash;
 
-    internal long Version { get; }
+    internal long Version { get; private set; }
+
+    /// <summary>Whether the writes are only for this object to read, and never reach the transaction's entry.</summary>
+    internal bool IsScratch { get; init; }
 
     /// <summary>Whether the rows on disk do not matter, because the collection is new or was cleared.</summary>
     internal bool IsDetached { get; private set; }
@@ -60,7 +64,7 @@ public sealed class OrderedRows
     /// <summary>The size of the rows that were loaded from disk, and that this object keeps alive.</summary>
     internal long LoadedBytes { get; private set; }
 
-    private ReadStart Start => new(_txn.StartSequence, _txn.Source.IncludesHidden);
+    private ReadStart Start => new(_tailSequence ?? _txn.StartSequence, _txn.Source.IncludesHidden);
 
     /// <summary>Adds the last write to each row to a block. Call it only if it <see cref="HasWrites"/>.</summary>
     internal void PackWrites(RowBlockBuilder block)
@@ -81,6 +85,39 @@ public sealed class OrderedRows
         (var writes, _writes) = (_writes, null);
         return writes;
     }
+
+    /// <summary>The transaction's last write to each row, deletions included.</summary>
+    internal ReadOnlySpan<Row> Writes => _writes is null ? default : _writes.Items;
+
+    /// <summary>
+    /// Reads the latest version from now on, and a later one instead of failing once the disk has moved past it. The
+    /// caller must know by other means that the rows it reads are the same in all of them.
+    /// </summary>
+    internal void FollowTail()
+    {
+        var sequence = _txn.Source.Changes.Sequence;
+        var version = _txn.RequireCache().Entries.GetPrefixIndex(_txn.Source.IncludesHidden);
+        if (version != Version || _tailSequence is null)
+        {
+            _isOpen = false;
+        }
+
+        _tailSequence = sequence;
+        Version = version;
+    }
+
+    /// <summary>Keeps what is read from now on out of the cache, if the transaction is pinned.</summary>
+    public void BypassCache()
+    {
+        if (_txn.IsPinned)
+        {
+            Reopen();
+        }
+    }
+
+    /// <summary>Returns the row that the transaction itself has written under a key, if any.</summary>
+    public Row? FindWritten(ReadOnlySpan<byte> key) =>
+        _writes is not null && _writes.TryFind(key, out var write) && !write.IsDeleted ? write : null;
 
     /// <summary>Returns the row with a key, or null if there is none.</summary>
     public Row? Find(ReadOnlySpan<byte> key)
@@ -195,7 +232,7 @@ public sealed class OrderedRows
     /// <summary>Forgets all rows and all writes. The caller is responsible for the rows on disk.</summary>
     internal void Detach()
     {
-        foreach (ref readonly var write in _writes is null ? default : _writes.Items)
+        foreach (ref readonly var write in Writes)
         {
             Release(write);
         }
@@ -226,6 +263,21 @@ public sealed class OrderedRows
         }
     }
 
+    /// <summary>Returns the complete leaf whose range contains a key, loading it if necessary.</summary>
+    /// <param name="end">The upper bound of the leaf's range, or null for the last leaf.</param>
+    internal RowTree GetLeaf(ReadOnlySpan<byte> key, out byte[]? end)
+    {
+        MergeWrites();
+        if (_tree.FindLeaf(key, out end) is { Leaf.IsComplete: true } found)
+        {
+            found.Leaf.IsReferenced = true;
+            return found;
+        }
+
+        _loadBytes = FirstLoadBytes;
+        return GetLeaf(new KeyRange(key.ToArray()), isReverse: false, out end);
+    }
+
     private static int GetStoredBytes(in Row row) => ElementRow.PrefixBytes + row.Key.Length + row.Value.Length;
 
     private void Write(Row row)
@@ -235,7 +287,7 @@ public sealed class OrderedRows
             row = row with { Key = _txn.Keep(row.Key), Value = _txn.Keep(row.Value) };
         }
 
-        if (Id.IsCollection)
+        if (Id.IsCollection && !IsScratch)
         {
             var bytes = GetStoredBytes(row);
             _txn.Growth.CountWrite();
@@ -247,7 +299,7 @@ public sealed class OrderedRows
             // Even above the quota, the first EVAL of a script stores its source, and a deletion lists its IDs.
             if (Id.HoldsClientData)
             {
-                _txn.Growth.CountElementWrite(bytes, row.IsDeleted);
+                _txn.Growth.CountElementWrite(bytes, row.IsDeleted, Id.IsIndex);
             }
         }
 
@@ -272,7 +324,7 @@ public sealed class OrderedRows
 
     private void Release(in Row write)
     {
-        if (Id.IsCollection)
+        if (Id.IsCollection && !IsScratch)
         {
             _txn.Budget.ReleaseWrite(GetStoredBytes(write), isKey: false);
         }
@@ -280,7 +332,7 @@ public sealed class OrderedRows
 
     private void SetLoadedBytes(long bytes)
     {
-        _txn.LoadedBytes += bytes - LoadedBytes;
+        _txn.LoadedBytes += IsScratch ? 0 : bytes - LoadedBytes;
         LoadedBytes = bytes;
     }
 
@@ -328,6 +380,16 @@ public sealed class OrderedRows
             _txn.Budget.Steps += pinned.EntryCount / PinnedEntriesPerStep;
             _isPinned = true;
             SetTree(pinned.OpenTree(Id, Version));
+            return;
+        }
+
+        if (_tailSequence is not null)
+        {
+            do
+            {
+                FollowTail();
+            }
+            while (!TryOpenCached(Version));
             return;
         }
 

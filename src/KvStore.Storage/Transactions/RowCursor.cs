@@ -10,9 +10,12 @@ namespace KvStore.Storage;
 public struct RowCursor(OrderedRows rows, Transaction txn, KeyRange range, bool isReverse, long limit)
     : IEnumerable<Row>, IEnumerator<Row>
 {
+    private const int IndexRowsPerStep = 32;
+
     private KeyRange _rest = range; // What lies beyond the current leaf.
     private long _remaining = limit; // How many rows may follow those of the current leaf.
     private bool _isCollection; // Only elements count toward the read limit: a keyspace scan discards many keys.
+    private bool _isIndex; // The rows of a search index are paid for by the leaf, and never become a reply.
     private RowLeaf? _leaf;
     private int _position;
     private int _leftInLeaf;
@@ -37,6 +40,11 @@ public struct RowCursor(OrderedRows rows, Transaction txn, KeyRange range, bool 
 
         _leftInLeaf--;
         _position += isReverse ? -1 : 1;
+        if (_isIndex)
+        {
+            return true;
+        }
+
         var offsets = _leaf!.Offsets;
         var bytes = offsets[(2 * _position) + 2] - offsets[2 * _position];
         var overheadBytes = txn.Budget.IsSearching ? 0 : ExecutionBudget.ElementOverheadBytes;
@@ -85,6 +93,12 @@ public struct RowCursor(OrderedRows rows, Transaction txn, KeyRange range, bool 
             _position = isReverse ? end : first - 1;
             _leftInLeaf = (int)Math.Min(end - first, _remaining);
             _remaining -= _leftInLeaf;
+            _isIndex = rows.Id.IsIndex;
+            if (_isIndex)
+            {
+                txn.Budget.Steps += 1 + (_leftInLeaf / IndexRowsPerStep);
+            }
+
             if (isReverse)
             {
                 _rest = _rest with { End = tree.Start };

@@ -38,6 +38,7 @@ public sealed class Transaction(KeySource source)
     private Dictionary<IModifiedCollection, List<ReadOnlyMemory<byte>>>? _changedFields;
     private OpenCollections _collections;
     private MetadataCache _metadata;
+    private UnindexedKeys _unindexedKeys;
     private Stack<WriteSet<Row>>? _spareWriteSets; // Null until the transaction is reused.
     private Keyspace? _keyspace;
     private DatabaseCatalog _startCatalog = DatabaseCatalog.Initial;
@@ -287,6 +288,7 @@ public sealed class Transaction(KeySource source)
         Catalog = _startCatalog;
         _growth = default;
         _lazyFreeing = null;
+        _unindexedKeys = default;
         _writes.Clear();
         _metadata.BeginTransaction();
         _changedFields = null;
@@ -439,7 +441,7 @@ public sealed class Transaction(KeySource source)
     public void DeleteRow(ReadOnlyMemory<byte> key, bool isExpiration = false) =>
         AddWrite(StateRow.Deletion(StoredKey.Encode(Namespace, key), isExpiration));
 
-    /// <summary>Deletes every key of every database, in constant time. Scripts, functions and users stay.</summary>
+    /// <summary>Deletes every key and search index, in constant time. Scripts, functions and users stay.</summary>
     /// <param name="flushedDatabase">The only database that has keys, if that is known.</param>
     public void DeleteAll(int? flushedDatabase = null)
     {
@@ -460,6 +462,12 @@ public sealed class Transaction(KeySource source)
             {
                 rows.Detach();
             }
+        }
+
+        _unindexedKeys = default;
+        if (!Catalog.Indexes.IsEmpty)
+        {
+            PutCatalog(Catalog.WithIndexes([]));
         }
 
         this.GuardMoveFromFlush();
@@ -505,6 +513,36 @@ public sealed class Transaction(KeySource source)
     }
 
     /// <summary>
+    /// Writes the rows of search indexes for the keys that were written since the last call. <see cref="CreateEntry"/>
+    /// does so too; call it earlier to read an index, or to know the whole size of the writes.
+    /// </summary>
+    public void UpdateIndexes()
+    {
+        if (_unindexedKeys.IsEmpty)
+        {
+            return;
+        }
+
+        // Whether the transaction adds data depends on its commands, not on the rows that follow from them.
+        var isAddingData = _growth.IsAddingData;
+        var ns = Namespace;
+        SaveCollections();
+        _growth.IsAddingData = false;
+        _unindexedKeys.Flush(this, _writes);
+        _growth.IsAddingData = isAddingData;
+        SelectNamespace(ns);
+        if (HasCacheMiss)
+        {
+            throw new ExecutionInterruptedException(Interruption.NeedsDisk);
+        }
+
+        if (_budget.IsTooLarge)
+        {
+            throw new ExecutionAbortedException("ERR the write is too large with the rows of its search indexes");
+        }
+    }
+
+    /// <summary>
     /// Sets <see cref="Entry"/> to a log entry with all writes, which lacks only its position. The executing thread
     /// calls this, so that the replication loop does not have to sort and pack the rows of a long command.
     /// </summary>
@@ -513,6 +551,7 @@ public sealed class Transaction(KeySource source)
     {
         _reads.BeginCommand(); // The transaction can wait long for its turn, and must not keep what was read ahead.
         SaveCollections(); // Elements must never be logged without their metadata.
+        UpdateIndexes();
         if (_budget.WriteCount > 0 && Entry is null && _writes.Build(_collections, _budget) is { } entry)
         {
             EntryValidator.Validate(entry);
@@ -596,6 +635,7 @@ public sealed class Transaction(KeySource source)
         if (_budget.TryChargeWrite(row.Key.Length + row.Value.Length, isKey: true))
         {
             _writes.Add(row, stored: default);
+            OnKeyWritten(row);
         }
     }
 
@@ -612,7 +652,7 @@ public sealed class Transaction(KeySource source)
     }
 
     /// <summary>Makes the <see cref="ReadPosition"/> include the entry that wrote the catalog.</summary>
-    internal void ObserveCatalog() => Observe(position: default);
+    public void ObserveCatalog() => Observe(position: default);
 
     /// <summary>Counts the latest deletion toward <see cref="Entry.EvictedKeyCount"/>.</summary>
     internal void CountEviction() => _writes.EvictedKeyCount++;
@@ -644,7 +684,30 @@ public sealed class Transaction(KeySource source)
         ?? _collections.Add(new OrderedRows(this, TreeId.OfCollection(id), RequireCache().Entries.Tail.Index));
 
     /// <summary>Makes the transaction conflict with any change to such a collection.</summary>
-    internal void AddToReadSet(OrderedRows rows) => _reads.AddTree(rows.Id.Hash);
+    internal void AddToReadSet(TreeId tree) => _reads.AddTree(tree.Hash);
+
+    /// <summary>Returns a collection if it is open.</summary>
+    internal OrderedRows? FindOpenTree(TreeId tree) =>
+        _collections.Find(UnsafeByteOperations.UnsafeWrap(tree.Prefix.AsMemory(1)));
+
+    /// <summary>Opens a tree of a search index for writing. See <see cref="IndexRows.OpenForWriting"/>.</summary>
+    internal OrderedRows OpenIndexTree(TreeId tree)
+    {
+        var rows = FindOpenTree(tree) ?? _collections.Add(new OrderedRows(this, tree, version: 0));
+        rows.FollowTail();
+        return rows;
+    }
+
+    /// <summary>Captures the keyspace, and makes the <see cref="ReadPosition"/> include it.</summary>
+    internal KeyspaceSnapshot ObserveKeyspace()
+    {
+        var snapshot = Pinned?.Keyspace ?? RequireCache().Entries.OpenKeyspace(source.IncludesHidden);
+        Observe(snapshot.Position);
+        return snapshot;
+    }
+
+    /// <exception cref="ExecutionInterruptedException">The cache has been replaced.</exception>
+    internal StateCache RequireCache() => Cache ?? throw new ExecutionInterruptedException(Interruption.Conflict);
 
     /// <summary>Returns bytes that a write may keep; see <see cref="CopiesSlices"/>.</summary>
     internal ReadOnlyMemory<byte> Keep(ReadOnlyMemory<byte> bytes) =>
@@ -712,8 +775,6 @@ public sealed class Transaction(KeySource source)
         return result;
     }
 
-    private StateCache RequireCache() => Cache ?? throw new ExecutionInterruptedException(Interruption.Conflict);
-
     private bool TryReadOwnWrite(ReadOnlySpan<byte> storedKey, out ReadResult result)
     {
         var isFound = _writes.TryFind(storedKey, out var write);
@@ -740,14 +801,21 @@ public sealed class Transaction(KeySource source)
         }
 
         _keyspace?.OnWrite(row.Key, KeySummary.Of(row));
+        OnKeyWritten(row);
+    }
+
+    private void OnKeyWritten(in StateRow row)
+    {
+        if (!Catalog.Indexes.IsEmpty)
+        {
+            _unindexedKeys.Add(this, row.Key);
+        }
     }
 
     private Keyspace OpenKeyspace()
     {
         _reads.AddTree(KeyChangeTracker.KeyspaceHash);
-        var snapshot = Pinned?.Keyspace ?? RequireCache().Entries.OpenKeyspace(source.IncludesHidden);
-        Observe(snapshot.Position);
-        var keyspace = new Keyspace(this, snapshot);
+        var keyspace = new Keyspace(this, ObserveKeyspace());
         if (_writes.DeletesAll)
         {
             keyspace.OnDeleteAll();

@@ -30,7 +30,7 @@ public struct TransactionClock(long startUs)
     public long LatestExpiryMs { readonly get; private set; }
 
     /// <summary>The earliest expiry of anything that it has found alive; the maximum value if there is none.</summary>
-    public long NextExpiryMs { readonly get; internal set; } = long.MaxValue;
+    public long NextExpiryMs { readonly get; set; } = long.MaxValue;
 
     /// <summary>Whether the result contains the time, as a relative TTL does, so that it can become stale.</summary>
     internal bool IsInResult { readonly get; set; }
@@ -54,7 +54,7 @@ public struct TransactionClock(long startUs)
 
     /// <summary>Returns whether a stored key or field has expired, and notes that the result depends on that.</summary>
     /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
-    internal bool HasExpired(long expiresAtMs)
+    public bool HasExpired(long expiresAtMs)
     {
         if (expiresAtMs > StartMs)
         {

@@ -24,7 +24,7 @@ public readonly record struct KeyRange(ReadOnlyMemory<byte> Start, byte[]? End =
     }
 
     /// <summary>Returns the smallest key that is greater than the given one.</summary>
-    internal static byte[] Successor(ReadOnlySpan<byte> key) => [.. key, 0];
+    public static byte[] Successor(ReadOnlySpan<byte> key) => [.. key, 0];
 
     /// <summary>Returns whether a key is below an exclusive upper bound, where null means no bound.</summary>
     internal static bool IsBefore(ReadOnlySpan<byte> key, byte[]? end) => end is null || key.SequenceCompareTo(end) < 0;

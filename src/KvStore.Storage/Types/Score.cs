@@ -16,7 +16,7 @@ public static class Score
     private const double MaxFormattedInteger = 1L << 62; // Redis formats a larger integer like any other number.
 
     /// <summary>Maps a score to an integer with the same order. Both 0 and -0 map to the same integer.</summary>
-    internal static ulong ToSortable(double score)
+    public static ulong ToSortable(double score)
     {
         var bits = BitConverter.DoubleToUInt64Bits(score == 0 ? 0 : score);
         return (bits & SignBit) == 0 ? bits | SignBit : ~bits;

@@ -169,6 +169,7 @@ public sealed class VictimQueue(EvictionGroup group)
         }
 
         txn.Evict(key, row);
+        txn.UpdateIndexes(); // Their rows count toward the limits of the entry.
         return KeySize.Of(victim.Key.Length, row) + KeySize.OverheadBytes;
     }
 

@@ -15,17 +15,26 @@ public static class SlotOperations
     }
 
     /// <summary>Lets the store become the first shard although it has keys.</summary>
-    public static void AllowSharding(this Transaction txn) => txn.PutCatalog(txn.Catalog.WithShardingAllowed());
+    /// <returns>False if it has a search index, which cannot span shards. Nothing is written then.</returns>
+    public static bool TryAllowSharding(this Transaction txn)
+    {
+        if (txn.Catalog.Indexes.IsEmpty)
+        {
+            txn.PutCatalog(txn.Catalog.WithShardingAllowed());
+        }
+
+        return txn.Catalog.Indexes.IsEmpty;
+    }
 
     /// <summary>Makes the store a shard, unless it is one. If it has keys, it gets all slots.</summary>
-    /// <returns>False if it has keys, and must not become the first shard. Nothing is written then.</returns>
+    /// <returns>False if it has keys or an index, and must not become the first shard. Nothing is written.</returns>
     public static bool TryAssignSlots(this Transaction txn, SlotMap slots)
     {
-        if (txn.Catalog.Slots is null && !txn.Keyspace.HasAnyRow())
+        if (txn.Catalog is { Slots: null, Indexes.IsEmpty: true } && !txn.Keyspace.HasAnyRow())
         {
             txn.PutCatalog(txn.Catalog.WithSlots(slots));
         }
-        else if (txn.Catalog is { Slots: null, AllowsSharding: true } && !slots.IsCopy)
+        else if (txn.Catalog is { Slots: null, AllowsSharding: true, Indexes.IsEmpty: true } && !slots.IsCopy)
         {
             txn.PutCatalog(txn.Catalog.WithSlots(slots with { Ranges = [new(0, HashSlot.Count - 1, slots.Self)] }));
         }

@@ -38,8 +38,12 @@ public sealed class RedisJson
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisJson? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
         StoredCollection.Find(txn, key, ValueKind.Json) is { } collection
-            ? new RedisJson(collection, collection.Metadata.JsonRoot.Memory, isNew: false)
+            ? Open(collection)
             : null;
+
+    /// <summary>Opens the document that a key has been found to hold.</summary>
+    public static RedisJson Open(StoredCollection collection) =>
+        new(collection, collection.Metadata.JsonRoot.Memory, isNew: false);
 
     /// <summary>Creates a document that replaces the key's current value when it is saved.</summary>
     /// <param name="expiresAtMs">The key's expiry in cluster time, or 0 for no TTL.</param>

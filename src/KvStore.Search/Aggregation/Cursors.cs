@@ -1,0 +1,55 @@
+using System.Collections.Concurrent;
+
+namespace KvStore.Search;
+
+/// <summary>The results of aggregations that clients have yet to read from this node. Thread-safe.</summary>
+internal sealed class Cursors(TimeProvider time)
+{
+    private readonly ConcurrentDictionary<long, Cursor> _cursors = [];
+    private long _bytes;
+
+    /// <summary>The memory that all cursors hold.</summary>
+    public long Bytes => Volatile.Read(ref _bytes);
+
+    /// <summary>Returns an ID that no other node has either, and that JavaScript can hold in a number.</summary>
+    public static long CreateId() => Random.Shared.NextInt64(1, 1L << 53);
+
+    public int Count(ByteString indexId) => _cursors.Count(item => item.Value.IndexId == indexId);
+
+    public Cursor? Find(long id) => _cursors.GetValueOrDefault(id);
+
+    /// <summary>Stores a cursor, and starts its idle time.</summary>
+    public void Put(long id, Cursor cursor)
+    {
+        Remove(id);
+        if (_cursors.TryAdd(id, cursor with { UsedAt = time.GetTimestamp() }))
+        {
+            Interlocked.Add(ref _bytes, cursor.Bytes);
+        }
+    }
+
+    public void Remove(long id)
+    {
+        if (_cursors.TryRemove(id, out var cursor))
+        {
+            Interlocked.Add(ref _bytes, -cursor.Bytes);
+        }
+    }
+
+    public void RemoveIdle()
+    {
+        foreach (var (id, _) in _cursors.Where(item => time.GetElapsedTime(item.Value.UsedAt) > item.Value.MaxIdle))
+        {
+            Remove(id);
+        }
+    }
+
+    /// <param name="UserName">The only user who may read it.</param>
+    /// <param name="Rows">Those that remain, each a map.</param>
+    /// <param name="PageSize">The number of rows for a read that names none.</param>
+    public sealed record Cursor(
+        ByteString IndexId, string? UserName, ArraySegment<Reply> Rows, int PageSize, TimeSpan MaxIdle, long Bytes)
+    {
+        public long UsedAt { get; init; }
+    }
+}

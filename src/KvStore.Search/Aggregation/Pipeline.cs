@@ -1,0 +1,219 @@
+namespace KvStore.Search;
+
+/// <summary>The steps of an <c>FT.AGGREGATE</c>, through which the matches of its query stream as rows.</summary>
+/// <remarks>
+/// A row is an array with a place for each property that any step up to the next <c>GROUPBY</c> names. A field of the
+/// schema is loaded when a step first uses it.
+/// </remarks>
+internal sealed class Pipeline
+{
+    // The few matches of a small query come in key order, like those of FT.SEARCH.
+    private const int MaxReordered = 1_000;
+    private const int NanosecondsPerProperty = 20;
+
+    private readonly QueryContext _context;
+    private readonly Matcher _matcher;
+    private readonly bool _returnsArrays;
+    private readonly List<string> _firstNames = [];
+    private readonly List<(int Property, Func<Candidate, PropertyValue> Get)> _computed = [];
+    private readonly List<(int Property, Func<Document, PropertyValue> Read)> _loaded = [];
+    private readonly List<Func<IEnumerable<PropertyValue[]>, IEnumerable<PropertyValue[]>>> _steps = [];
+    private List<string> _names; // Of the properties after the last step.
+    private int? _wholeDocument; // The property with the names and values from LOAD *.
+    private Arrangement? _arrangement; // The last, if only APPLY has followed it.
+    private long? _total;
+
+    public Pipeline(QueryContext context, Matcher matcher, bool returnsArrays)
+    {
+        _context = context;
+        _matcher = matcher;
+        _returnsArrays = returnsArrays;
+        _names = _firstNames;
+        if (context.NeedsScores)
+        {
+            _computed.Add((Define("__score"), candidate => context.Schema.Score * matcher.GetScore(candidate)));
+        }
+
+        foreach (var name in context.Distances.Keys)
+        {
+            _computed.Add((Define(name), candidate => context.GetDistance(name, candidate.Key)));
+        }
+    }
+
+    /// <summary>The number of rows that a <c>SORTBY</c> returns without a <c>MAX</c> or a <c>LIMIT</c>.</summary>
+    public int DefaultSortLimit { get; init; }
+
+    /// <summary>After a run: the number of rows before the last limit; null if they were not counted.</summary>
+    public long? Total => _total;
+
+    private bool IsGrouped => _names != _firstNames;
+
+    /// <summary>Adds <c>LOAD</c> for a field of the schema, a field of a hash, or a JSON path.</summary>
+    public void Load(string identifier, string name)
+    {
+        CommandException.ThrowIf(IsGrouped, "LOAD cannot be applied after GROUPBY");
+        if (_names.Contains(name))
+        {
+            return;
+        }
+
+        if (identifier == "__key")
+        {
+            _computed.Add((Define(name), candidate => candidate.Key));
+            return;
+        }
+
+        var field = _context.Schema.FieldsByName.GetValueOrDefault(identifier);
+        var source = field?.Source ?? FieldSource.Parse(Encoding.UTF8.GetBytes(identifier), _context.Schema.Type);
+        var isNumeric = field?.Type == FieldType.Numeric;
+        _loaded.Add((Define(name), document => document.Read(source, isNumeric, _returnsArrays)));
+    }
+
+    /// <summary>Adds <c>LOAD *</c>.</summary>
+    public void LoadAll()
+    {
+        CommandException.ThrowIf(IsGrouped, "LOAD cannot be applied after GROUPBY");
+        _wholeDocument = Define("*");
+        _loaded.Add((_wholeDocument.Value, document => PropertyValue.List(
+            [.. document.ReadAll(_returnsArrays).SelectMany(field => (PropertyValue[])[field.Key, field.Value])])));
+    }
+
+    public void Apply(ReadOnlyMemory<byte> text, string name)
+    {
+        var expression = new ExpressionParser(text, FindOperand).Parse();
+        var property = Define(name);
+        _steps.Add(rows => rows.Select(row =>
+        {
+            row[property] = expression(row, _context.Meter);
+            return row;
+        }));
+    }
+
+    public void Filter(ReadOnlyMemory<byte> text)
+    {
+        var expression = new ExpressionParser(text, FindOperand).Parse();
+        _arrangement?.Limit ??= int.MaxValue;
+        _arrangement = null;
+        _steps.Add(rows =>
+        {
+            _total = null;
+            return rows.Where(row => expression(row, _context.Meter).IsTrue);
+        });
+    }
+
+    /// <param name="reducers">Each one's name in the result, and what creates it.</param>
+    public void Group(List<string> names, List<(string Name, Func<Reducer> Create)> reducers)
+    {
+        var grouping = new Grouping(names.ConvertAll(Find), reducers.ConvertAll(each => each.Create), _context.Meter);
+        var nextNames = _names = [.. names, .. reducers.Select(reducer => reducer.Name)];
+        CommandException.ThrowIf(nextNames.Distinct().Count() < nextNames.Count, "Property specified more than once");
+        _arrangement = null;
+        _wholeDocument = null;
+        _steps.Add(rows =>
+        {
+            foreach (var row in rows)
+            {
+                grouping.Add(row);
+            }
+
+            _total = grouping.Count;
+            return grouping.GetRows(nextNames.Count);
+        });
+    }
+
+    /// <summary>Returns the step for a <c>SORTBY</c> or a <c>LIMIT</c>. As in Redis, the two share one.</summary>
+    public Arrangement Arrange(bool isSort)
+    {
+        if (_arrangement is null || (isSort && _arrangement.Keys.Count > 0))
+        {
+            var arrangement = _arrangement = new Arrangement(_context.Meter);
+            _steps.Add(rows =>
+            {
+                var arranged = arrangement.Run(rows, DefaultSortLimit);
+                _total = arrangement.Total ?? _total;
+                return arranged;
+            });
+        }
+
+        return _arrangement;
+    }
+
+    /// <summary>Returns the position of a property that a step reads.</summary>
+    /// <exception cref="CommandException">The rows have none with that name.</exception>
+    public int Find(string name)
+    {
+        var isKnown = name == "__key" || _context.Schema.FieldsByName.ContainsKey(name);
+        if (!IsGrouped && (isKnown || _wholeDocument is not null))
+        {
+            Load(name, name);
+        }
+
+        return _names.IndexOf(name) is >= 0 and var property
+            ? property
+            : throw new CommandException($"Property `{Command.Truncate(name)}` not loaded nor in pipeline");
+    }
+
+    /// <summary>Runs the steps, and returns each row as names and values, without those that are missing.</summary>
+    public IEnumerable<List<PropertyValue>> Run()
+    {
+        var names = _names.ConvertAll(name => (PropertyValue)name);
+        foreach (var row in _steps.Aggregate(ListMatches().Select(CreateRow), (rows, step) => step(rows)))
+        {
+            var output = new List<PropertyValue>();
+            for (var i = 0; i < names.Count; i++)
+            {
+                if (i != _wholeDocument && row[i].Kind != PropertyKind.Missing)
+                {
+                    output.AddRange(names[i], row[i]);
+                }
+            }
+
+            var fields = (_wholeDocument is { } whole ? row[whole].Items : null) ?? [];
+            output.AddRange(fields.Chunk(2).Where(field => !names.Contains(field[0])).SelectMany(field => field));
+            yield return output;
+        }
+    }
+
+    // As in Redis, LOAD * gives an expression a JSON document as a whole, and none of its fields.
+    private int FindOperand(string name) =>
+        _wholeDocument is not null && _context.Schema.Type == DataType.Json && name != "__key"
+        && _context.Schema.FieldsByName.GetValueOrDefault(name) is not { IsSortable: true }
+            ? Define(name)
+            : Find(name);
+
+    private int Define(string name)
+    {
+        _context.Meter.Charge((long)NanosecondsPerProperty * _names.Count);
+        if (!_names.Contains(name))
+        {
+            _names.Add(name);
+        }
+
+        return _names.IndexOf(name);
+    }
+
+    private IEnumerable<Candidate> ListMatches()
+    {
+        if (_matcher is { IsInKeyOrder: true } or ListMatcher { IsRanked: true }
+            || _matcher.Estimate(MaxReordered) == MaxReordered)
+        {
+            return _matcher.Enumerate();
+        }
+
+        return _matcher.Enumerate().OrderBy(
+            candidate => candidate.Key,
+            Comparer<ReadOnlyMemory<byte>>.Create((left, right) => left.Span.SequenceCompareTo(right.Span)));
+    }
+
+    private PropertyValue[] CreateRow(Candidate candidate)
+    {
+        _context.Meter.Charge(NanosecondsPerProperty * (5L + _firstNames.Count));
+        var row = new PropertyValue[_firstNames.Count];
+        _computed.ForEach(computed => row[computed.Property] = computed.Get(candidate));
+        return _loaded.Count == 0 ? row : _context.Read(candidate.Key, document =>
+        {
+            _loaded.ForEach(loaded => row[loaded.Property] = loaded.Read(document));
+            return row;
+        });
+    }
+}

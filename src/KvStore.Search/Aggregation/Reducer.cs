@@ -1,0 +1,150 @@
+namespace KvStore.Search;
+
+/// <summary>Computes one value from the rows of a group: a <c>REDUCE</c> clause.</summary>
+internal abstract class Reducer
+{
+    public abstract PropertyValue Result { get; }
+
+    /// <summary>Parses a reducer's arguments, and returns what creates an instance for each group.</summary>
+    /// <param name="name">In upper case.</param>
+    /// <param name="readProperty">Reads the name of a property, and returns its position in a row.</param>
+    public static Func<Reducer> Parse(string name, ArgumentReader arguments, Func<ArgumentReader, int> readProperty)
+    {
+        var create = name == "COUNT"
+            ? () => new Counter()
+            : Parse(name, arguments, readProperty(arguments), readProperty);
+        return arguments.HasMore ? throw arguments.Fail($"{name} has too many arguments") : create;
+    }
+
+    public abstract void Add(PropertyValue[] row, Meter meter);
+
+    private static Func<Reducer> Parse(
+        string name, ArgumentReader arguments, int property, Func<ArgumentReader, int> readProperty)
+    {
+        switch (name)
+        {
+            case "SUM":
+                return () => new Statistics(property, numbers => numbers.Count == 0 ? double.NaN : numbers.Sum);
+            case "AVG":
+                return () => new Statistics(property, numbers => numbers.Sum / numbers.Count);
+            case "MIN":
+                return () => new Statistics(property, numbers => numbers.Min);
+            case "MAX":
+                return () => new Statistics(property, numbers => numbers.Max);
+            case "STDDEV":
+                return () => new Statistics(property, numbers => numbers.StandardDeviation);
+            case "COUNT_DISTINCT" or "COUNT_DISTINCTISH":
+                return () => new Collector(property, isDistinct: true, values => values.Length);
+            case "TOLIST":
+                return () => new Collector(property, isDistinct: true, PropertyValue.List);
+            case "QUANTILE":
+                var fraction = arguments.ReadNumber(max: 1);
+                return () => new Collector(property, isDistinct: false, values => GetQuantile(values, fraction));
+            case "RANDOM_SAMPLE":
+                var size = (int)arguments.ReadInteger(max: int.MaxValue);
+                return () => new Collector(
+                    property, isDistinct: false, values => PropertyValue.List([.. values.Shuffle().Take(size)]));
+            case "FIRST_VALUE":
+                int? by = arguments.TryRead("BY") ? readProperty(arguments) : null;
+                var isDescending = by is not null && !arguments.TryRead("ASC") && arguments.TryRead("DESC");
+                return () => new First(property, by, isDescending);
+            default:
+                throw new CommandException($"No such reducer: {name}");
+        }
+    }
+
+    // The nearest rank, among the values that are numbers.
+    private static PropertyValue GetQuantile(PropertyValue[] values, double fraction)
+    {
+        var numbers = values.Select(value => value.ToNumber()).OfType<double>().Order().ToList();
+        return numbers.Count == 0 ? double.NaN : numbers[Math.Max(0, (int)Math.Ceiling(fraction * numbers.Count) - 1)];
+    }
+
+    private sealed class Counter : Reducer
+    {
+        private long _count;
+
+        public override PropertyValue Result => _count;
+
+        public override void Add(PropertyValue[] row, Meter meter) => _count++;
+    }
+
+    private sealed class Statistics(int property, Func<Statistics, double> select) : Reducer
+    {
+        private double _mean;
+        private double _squaredDeviations;
+
+        public long Count { get; private set; }
+
+        public double Sum { get; private set; }
+
+        public double Min { get; private set; } = double.PositiveInfinity;
+
+        public double Max { get; private set; } = double.NegativeInfinity;
+
+        /// <summary>That of a sample, by Welford's method.</summary>
+        public double StandardDeviation => Count < 2 ? 0 : Math.Sqrt(_squaredDeviations / (Count - 1));
+
+        public override PropertyValue Result => select(this);
+
+        public override void Add(PropertyValue[] row, Meter meter)
+        {
+            if (row[property].ToNumber() is not { } number)
+            {
+                return;
+            }
+
+            var deviation = number - _mean;
+            Count++;
+            Sum += number;
+            Min = Math.Min(Min, number);
+            Max = Math.Max(Max, number);
+            _mean += deviation / Count;
+            _squaredDeviations += deviation * (number - _mean);
+        }
+    }
+
+    private sealed class Collector(int property, bool isDistinct, Func<PropertyValue[], PropertyValue> finish) : Reducer
+    {
+        private readonly List<PropertyValue> _values = [];
+        private readonly HashSet<PropertyValue>? _distinct = isDistinct ? [] : null;
+
+        public override PropertyValue Result => finish([.. _values]);
+
+        public override void Add(PropertyValue[] row, Meter meter)
+        {
+            foreach (var value in row[property].Items ?? [row[property]])
+            {
+                meter.Charge(200 + value.Bytes);
+                if (value.HasValue && _distinct?.Contains(value) != true)
+                {
+                    meter.Retain(2 * value.Bytes);
+                    _values.Add(value.Detach());
+                    _distinct?.Add(_values[^1]);
+                }
+            }
+        }
+    }
+
+    /// <param name="by">The property that decides which row is first; null for the order of the rows.</param>
+    private sealed class First(int property, int? by, bool isDescending) : Reducer
+    {
+        private PropertyValue? _value;
+        private PropertyValue _sortValue;
+
+        public override PropertyValue Result => _value is { HasValue: true } value ? value : PropertyValue.Null;
+
+        public override void Add(PropertyValue[] row, Meter meter)
+        {
+            var sortValue = by is null ? default : row[by.Value];
+            var isBefore = sortValue.HasValue
+                && (!_sortValue.HasValue || PropertyValue.Compare(sortValue, _sortValue) * (isDescending ? -1 : 1) < 0);
+            if (_value is null || isBefore)
+            {
+                meter.Retain(row[property].Bytes + sortValue.Bytes - (_value?.Bytes ?? 0) - _sortValue.Bytes);
+                _value = row[property].Detach();
+                _sortValue = sortValue.Detach();
+            }
+        }
+    }
+}

@@ -1,0 +1,20 @@
+namespace KvStore.Search;
+
+/// <summary>What the search commands need to know about their client, whose keys a query does not name.</summary>
+public interface ISearchCaller : IDataCaller
+{
+    /// <summary>The user that the client has logged in as; null if it has not.</summary>
+    string? UserName { get; }
+
+    /// <inheritdoc cref="IDataCaller.Require"/>
+    static new ISearchCaller Require(Transaction txn) => txn.Caller as ISearchCaller ?? throw CreateUnknownError();
+
+    /// <summary>Returns whether a request has an access to every key that starts with a prefix.</summary>
+    bool CanAccessPrefix(Arguments request, ReadOnlyMemory<byte> prefix, KeyAccess access, Transaction txn);
+
+    /// <summary>Returns a test of whether a request may read a key.</summary>
+    Func<ReadOnlyMemory<byte>, bool> CreateKeyFilter(Arguments request, Transaction txn);
+
+    /// <summary>Runs an effect once, if this run of the handler is the last.</summary>
+    void Defer(Transaction txn, Action effect);
+}

@@ -1,0 +1,64 @@
+namespace KvStore.Search;
+
+/// <summary>Counts a query's work toward its transaction's time, and what it keeps toward its memory.</summary>
+internal sealed class Meter(Transaction txn)
+{
+    /// <summary>What an item of a list or a dictionary takes besides its bytes.</summary>
+    public const int ItemBytes = 96;
+
+    private const int NanosecondsPerStep = 1_000;
+    private const int NanosecondsPerCharge = 16 * NanosecondsPerStep;
+
+    private readonly long _startedAt = Stopwatch.GetTimestamp();
+    private long _nanoseconds;
+
+    public Transaction Transaction => txn;
+
+    /// <summary>The query's <c>TIMEOUT</c>; 0 if only the limit of all commands applies.</summary>
+    public long TimeoutMs { get; set; }
+
+    /// <summary>Whether the thread also serves other clients, and so must not wait.</summary>
+    public bool IsOnSharedThread => txn.Budget.MaxSteps < long.MaxValue;
+
+    /// <summary>Counts an estimate of the time that some work takes.</summary>
+    public void Charge(long nanoseconds)
+    {
+        _nanoseconds += nanoseconds;
+        if (_nanoseconds < NanosecondsPerCharge)
+        {
+            return;
+        }
+
+        txn.Budget.Steps += _nanoseconds / NanosecondsPerStep;
+        _nanoseconds = 0;
+        if (TimeoutMs > 0 && Stopwatch.GetElapsedTime(_startedAt).TotalMilliseconds > TimeoutMs)
+        {
+            throw new CommandException($"Timeout limit was reached: the query took more than {TimeoutMs} ms");
+        }
+    }
+
+    /// <summary>Counts memory that the query keeps until it ends. A negative size gives some back.</summary>
+    public void Retain(long bytes)
+    {
+        txn.Budget.RemainingReadBytes -= bytes;
+        ThrowIfTooLarge();
+    }
+
+    /// <summary>Ends a query that is beyond a limit, where rows read as missing. The node words the error.</summary>
+    public void ThrowIfTooLarge()
+    {
+        if (txn.Budget.IsTooLarge)
+        {
+            throw new ExecutionAbortedException("ERR the command reads too much");
+        }
+    }
+
+    /// <summary>Has the query start over on a thread of its own, unless it is on one.</summary>
+    public void LeaveSharedThread()
+    {
+        if (IsOnSharedThread)
+        {
+            throw new ExecutionInterruptedException(Interruption.OverBudget);
+        }
+    }
+}

@@ -90,7 +90,7 @@ public sealed class ReplyTableTests
         ];
         var commands = BuiltInCommands.Table.All
             .Where(command => !notInRedis.Contains(command.Name))
-            .Where(command => !command.Name.StartsWith("json.", StringComparison.Ordinal))
+            .Where(command => (command.Categories & (AclCategories.Json | AclCategories.Search)) == 0)
             .SelectMany(command =>
                 command.Subcommands is []
                     ? [command.Name]
@@ -100,7 +100,7 @@ public sealed class ReplyTableTests
         [
             "%R~1 &1 +@all", "%W~1 &1 +@all", "~2 &2 +@all",
             .. CommandRule.AllCategories
-                .Except([AclCategories.Json]) // The packaged Redis has no modules.
+                .Except([AclCategories.Json, AclCategories.Search]) // The packaged Redis has no modules.
                 .Select(category => $"~* &* +@{CommandRule.GetCategoryName(category)}"),
             "~* &* +get +config|get -@read +client",
         ];

@@ -58,7 +58,7 @@ public sealed partial class DependencyTests
         ["src/KvStore.Hosting"] = ". Publishing Compose Operations Resources",
         ["tools/KvStore.Cli"] = ". Commands Export Restore Import Infrastructure",
         ["tools/KvStore.Analysis"] = ". Quorum Common",
-        ["tools/KvStore.Benchmarks"] = ". Failover Stores",
+        ["tools/KvStore.Benchmarks"] = ". Failover Search Stores",
     };
 
     public static TheoryData<string> Projects => [.. AllowedProjects.Keys];

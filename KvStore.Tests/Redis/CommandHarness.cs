@@ -4,6 +4,7 @@ using KvStore.Commands;
 using KvStore.Node.Execution;
 using KvStore.Node.Redis;
 using KvStore.Resp;
+using KvStore.Search;
 using KvStore.Storage;
 using KvStore.Tests.Simulation;
 
@@ -318,8 +319,12 @@ internal sealed class CommandHarness : IDisposable
         }
     }
 
-    private NodeStore OpenStore() =>
-        NodeStore.Open(new MemoryEngine(_disk), "leader", _random, cacheBytes: _cacheBytes);
+    private NodeStore OpenStore()
+    {
+        var store = NodeStore.Open(new MemoryEngine(_disk), "leader", _random, cacheBytes: _cacheBytes);
+        store.State.Indexer = new SearchEngine(store.State.Visible, TimeProvider.System);
+        return store;
+    }
 
     private Reply RunAndLog(DataHandler handler, Arguments request)
     {

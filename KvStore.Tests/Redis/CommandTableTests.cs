@@ -10,7 +10,7 @@ public sealed class CommandTableTests
     private const AclCategories KeyCategories = AclCategories.Keyspace | AclCategories.String | AclCategories.Bitmap
         | AclCategories.HyperLogLog | AclCategories.Hash | AclCategories.List | AclCategories.Set
         | AclCategories.SortedSet | AclCategories.Geo | AclCategories.Stream | AclCategories.Scripting
-        | AclCategories.Transaction | AclCategories.Json;
+        | AclCategories.Transaction | AclCategories.Json | AclCategories.Search;
 
     private static IReadOnlyList<Command> Commands => BuiltInCommands.Table.All;
 

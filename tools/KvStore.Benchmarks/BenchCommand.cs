@@ -33,6 +33,12 @@ internal sealed class BenchCommand(IAnsiConsole console)
             return 0;
         }
 
+        if (settings.Search)
+        {
+            await new SearchBenchmark(console, settings).RunAsync(cancellationToken);
+            return 0;
+        }
+
         if (settings.Eviction)
         {
             await new EvictionBenchmark(console, settings).RunAsync(cancellationToken);

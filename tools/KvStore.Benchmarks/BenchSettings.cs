@@ -48,6 +48,10 @@ internal sealed record BenchSettings : IToolSettings
 
     public bool Turns { get; init; }
 
+    public bool Search { get; init; }
+
+    public string? RediSearch { get; init; }
+
     public int CpuPercent { get => _cpuPercent ?? 5; init => _cpuPercent = value; }
 
     public bool Alone { get; init; }
@@ -56,19 +60,20 @@ internal sealed record BenchSettings : IToolSettings
     {
         get => _connections
             ?? (Workloads || Eviction || Shards || Readers || Background ? [50]
-                : LargeData || Move ? [4] : Turns ? [1, 4] : [1, 50, 200]);
+                : LargeData || Move || Search ? [4] : Turns ? [1, 4] : [1, 50, 200]);
         init => _connections = value;
     }
 
     public double Seconds
     {
-        get => _seconds ?? (Workloads ? 1 : Eviction ? 20 : SlowDisk ? 30 : Failover ? 3 : Background ? 10 : 5);
+        get => _seconds
+            ?? (Workloads || Search ? 1 : Eviction ? 20 : SlowDisk ? 30 : Failover ? 3 : Background ? 10 : 5);
         init => _seconds = value;
     }
 
     public int Rounds
     {
-        get => _rounds ?? (Workloads || LargeData || Eviction || Shards || Readers || Background ? 3
+        get => _rounds ?? (Workloads || LargeData || Eviction || Shards || Readers || Background || Search ? 3
             : Failover ? 20 : 5);
         init => _rounds = value;
     }
@@ -77,7 +82,7 @@ internal sealed record BenchSettings : IToolSettings
     {
         get => _keys ?? (LargeData ? 6_000_000
             : Move || SlowDisk ? 2_000_000
-            : NewMember || Distance || Commands ? 1_000_000
+            : NewMember || Distance || Commands || Search ? 1_000_000
             : Workloads || Eviction || Background ? 200_000 : 10_000);
         init => _keys = value;
     }
@@ -192,6 +197,15 @@ internal sealed record BenchSettings : IToolSettings
             "Measure one client's writes while others pipeline expensive ones, alongside the --systems and any "
             + "--baseline. Defaults: 2 followers, and 1 and 4 connections that load.",
             (settings, value) => settings with { Turns = value })
+        .Add<bool>(
+            "--search",
+            "Measure filters, text and vectors on one node, alongside PostgreSQL with pgvector. Needs Linux. Defaults: "
+            + "1000000 --keys, a tenth as many vectors, 4 connections and 4096 MB of cache.",
+            (settings, value) => settings with { Search = value })
+        .Add<string>(
+            "--redisearch FILE",
+            "With --search: the module of RediSearch 1, to be measured too.",
+            (settings, value) => settings with { RediSearch = value })
         .Add<int>(
             "--cpu-percent PERCENT",
             "With --shards or --readers: the limit of each server process, as a percentage of one core. Default: 5.",
@@ -315,6 +329,8 @@ internal sealed record BenchSettings : IToolSettings
             && !Directory.Exists(Path.Combine(path, "bullmq")) =>
             "--node-modules must be a directory that contains bullmq. Create it with: npm install bullmq ioredis",
         { Workloads: false } when Direct || WaitAof => "--direct and --waitaof need --workloads.",
+        { Search: true } => FindSearchError(),
+        { RediSearch: not null } => "--redisearch needs --search.",
         { Turns: true } => FindTurnsError(),
         { Background: true } => FindBackgroundError(),
         { Distance: true } => FindDistanceError(),
@@ -341,6 +357,18 @@ internal sealed record BenchSettings : IToolSettings
         names?.Split(',').Except(knownNames).FirstOrDefault() is { } name
             ? $"{option} contains '{name}', which is not one of {string.Join(',', knownNames)}."
             : null;
+
+    private string? FindSearchError() => this switch
+    {
+        _ when Workloads || LargeData || Eviction || NewMember || Shards || Move || Reads || CatchUp || SlowDisk
+            || Failover || Readers || Distance || Background || Turns || Connections.Length > 1
+            || (Plot ?? Systems ?? Baseline ?? NodeModules) is not null
+            || (_cpuPercent ?? _followers ?? _valueBytes) is not null =>
+            "--search takes only --rows, --keys, --rounds, --seconds, --alone, --redisearch, --cache-size-mb and one "
+            + "number of --connections.",
+        { Keys: < 10_000 } => "--keys must be at least 10000 with --search.",
+        _ => FindUnknownName("--rows", Rows, SearchBenchmark.Rows),
+    };
 
     private string? FindTurnsError() => this switch
     {

@@ -16,7 +16,7 @@ internal sealed class CallerEffects(MonitorFeed monitors, bool isReader) : ISide
     /// <summary>The entries for <c>ACL LOG</c>, or null.</summary>
     public PendingDenials? Denials { get; set; }
 
-    /// <summary>What the commands have deferred, or null.</summary>
+    /// <summary>What a command does to a cursor, or null.</summary>
     public Action? Deferred { get; set; }
 
     /// <summary>Returns the memory that the effects of a transaction hold until they are applied.</summary>

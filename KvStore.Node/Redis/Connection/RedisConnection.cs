@@ -293,7 +293,12 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     Func<ReadOnlyMemory<byte>, bool> ISearchCaller.CreateKeyFilter(Arguments request, Transaction txn) =>
         Session.User?.CreateKeyFilter(Server.Commands.Get(request), request, txn) ?? (static _ => false);
 
-    void ISearchCaller.Defer(Transaction txn, Action effect) => CallerEffects.GetOrCreate(txn, this).Deferred += effect;
+    void ISearchCaller.Defer(Transaction txn, Action effect)
+    {
+        var effects = CallerEffects.GetOrCreate(txn, this);
+        CommandException.ThrowIf(effects.Deferred is not null, "ERR a transaction or script can open one cursor");
+        effects.Deferred = effect;
+    }
 
     int IRedisCaller.CountReceivers(Publication publication, Transaction txn) =>
         Server.PubSub.CountReceivers(publication, txn);

@@ -25,7 +25,7 @@ public sealed class ComplexityTests(SizedStores stores) : IClassFixture<SizedSto
 
     // These read one key at most, and either always fail or need a connection.
     private const string TrivialCommands =
-        "lastsave move object|freq publish spublish traceparent wait waitaof";
+        "ft.cursor lastsave move object|freq publish spublish traceparent wait waitaof";
 
     // Requests that find their rows by key. @mid is the number of the middle element, and @name is its name.
     private const string RequestsByKey = """
@@ -95,6 +95,10 @@ public sealed class ComplexityTests(SizedStores stores) : IClassFixture<SizedSto
         JSON.MERGE json $[0] {}; JSON.DEL json $[@mid]; JSON.FORGET json; JSON.CLEAR json $[0]; JSON.TOGGLE json $[0][1]
         JSON.NUMINCRBY json $[@mid][0] 1; JSON.NUMMULTBY json $[0][0] 2; JSON.NUMPOWBY json $[0][0] 2
         JSON.ARRAPPEND json $ 1; JSON.ARRINSERT json $ @mid 1; JSON.ARRPOP json; JSON.ARRTRIM json $ 2 -3
+
+        FT.CREATE new PREFIX 1 doc SCHEMA t TAG; FT.ALTER index SCHEMA ADD t TEXT; FT.DROPINDEX index DD; FT._LIST
+        FT.ALIASADD new index; FT.ALIASUPDATE new index; FT.ALIASDEL alias; FT.INFO index; HSET doc n 2
+        FT.SEARCH index @n>0 SORTBY n LIMIT 0 1; FT.AGGREGATE index * GROUPBY 1 @n REDUCE SUM 1 @n AS s
 
         EVAL "return redis.call('ZCARD','zset')" 0; EVAL_RO "return redis.call('DBSIZE')" 0; SCRIPT EXISTS 0
         EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0; EVALSHA_RO e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0

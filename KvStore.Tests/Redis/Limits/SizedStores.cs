@@ -53,6 +53,9 @@ public sealed class SizedStores : IDisposable
         }
 
         Run("JSON.SET", "json", "$", $"[{string.Join(',', Enumerable.Repeat("""[1,true,"a",{}]""", size))}]");
+        Run("FT.CREATE", "index", "PREFIX", "1", "doc", "SCHEMA", "n", "NUMERIC");
+        Run("FT.ALIASADD", "alias", "index");
+        Run("HSET", "doc", "n", "1");
         Run("LREM", "gaps", "1", GetName(100));
         Run("XGROUP", "CREATE", "stream", "group", "0");
         Run("XGROUP", "CREATE", "stream", "unread", "0");

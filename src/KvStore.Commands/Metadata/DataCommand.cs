@@ -45,7 +45,7 @@ public class DataCommand : Command
     /// <param name="addsData">The <see cref="DataGrowth.IsAddingData"/> with which the handler starts.</param>
     public static DataHandler WithSaveAndErrorReplies(DataHandler handler, bool addsData = false) => (txn, request) =>
     {
-        var writeCount = txn.Budget.WriteCount;
+        var writeCount = txn.Budget.CommandWriteCount;
         try
         {
             // This pays for the loops in which a handler parses, hashes or copies its arguments.
@@ -64,7 +64,7 @@ public class DataCommand : Command
             var error = e is CommandException failed ? failed.Reply : Reply.Error(CommandException.WrongType);
 
             // Beyond a limit, keys read as missing. The caller then replaces the reply, and discards the writes.
-            if ((txn.Budget.WriteCount == writeCount && !txn.HasUnsavedCollections) || txn.Budget.IsTooLarge)
+            if ((txn.Budget.CommandWriteCount == writeCount && !txn.HasUnsavedCollections) || txn.Budget.IsTooLarge)
             {
                 return error;
             }

@@ -16,6 +16,7 @@ internal static class ReplyConverter
     public static LuaValue ToLua(ScriptContext context, Reply reply)
     {
         context.ChargeNanoseconds(ScriptContext.NanosecondsPerValue);
+        reply = reply.For(context.IsResp3);
         if (reply.HasEncodedItems)
         {
             return AggregateToLua(context, reply);

@@ -9,6 +9,7 @@ internal sealed class Pipeline
 {
     // The few matches of a small query come in key order, like those of FT.SEARCH.
     private const int MaxReordered = 1_000;
+    private const int MaxProperties = 512;
     private const int NanosecondsPerProperty = 20;
 
     private readonly QueryContext _context;
@@ -22,6 +23,7 @@ internal sealed class Pipeline
     private int? _wholeDocument; // The property with the names and values from LOAD *.
     private Arrangement? _arrangement; // The last, if only APPLY has followed it.
     private long? _total;
+    private bool _isFiltered;
 
     public Pipeline(QueryContext context, Matcher matcher, bool returnsArrays)
     {
@@ -43,15 +45,20 @@ internal sealed class Pipeline
     /// <summary>The number of rows that a <c>SORTBY</c> returns without a <c>MAX</c> or a <c>LIMIT</c>.</summary>
     public int DefaultSortLimit { get; init; }
 
-    /// <summary>After a run: the number of rows before the last limit; null if they were not counted.</summary>
+    /// <summary>After a run: the number of rows before the last limit; null after a <c>FILTER</c>.</summary>
     public long? Total => _total;
 
     private bool IsGrouped => _names != _firstNames;
+
+    /// <summary>Refuses rows so wide that a step on one of them could take long, or overflow the stack.</summary>
+    public static void CheckWidth(int count) =>
+        CommandException.ThrowIfOverLimit("ERR there are too many properties", count, MaxProperties, "properties");
 
     /// <summary>Adds <c>LOAD</c> for a field of the schema, a field of a hash, or a JSON path.</summary>
     public void Load(string identifier, string name)
     {
         CommandException.ThrowIf(IsGrouped, "LOAD cannot be applied after GROUPBY");
+        _context.Meter.Charge((long)NanosecondsPerProperty * _names.Count);
         if (_names.Contains(name))
         {
             return;
@@ -92,6 +99,7 @@ internal sealed class Pipeline
     public void Filter(ReadOnlyMemory<byte> text)
     {
         var expression = new ExpressionParser(text, FindOperand).Parse();
+        _isFiltered = true;
         _arrangement?.Limit ??= int.MaxValue;
         _arrangement = null;
         _steps.Add(rows =>
@@ -117,7 +125,7 @@ internal sealed class Pipeline
             }
 
             _total = grouping.Count;
-            return grouping.GetRows(nextNames.Count);
+            return grouping.GetRows(nextNames.Count).Select(BeginRow);
         });
     }
 
@@ -126,12 +134,13 @@ internal sealed class Pipeline
     {
         if (_arrangement is null || (isSort && _arrangement.Keys.Count > 0))
         {
+            var isFiltered = _isFiltered;
             var arrangement = _arrangement = new Arrangement(_context.Meter);
             _steps.Add(rows =>
             {
                 var arranged = arrangement.Run(rows, DefaultSortLimit);
-                _total = arrangement.Total ?? _total;
-                return arranged;
+                _total = arrangement.Total ?? _total ?? (isFiltered ? null : CountMatches());
+                return arranged.Select(BeginRow);
             });
         }
 
@@ -142,6 +151,7 @@ internal sealed class Pipeline
     /// <exception cref="CommandException">The rows have none with that name.</exception>
     public int Find(string name)
     {
+        _context.Meter.Charge((long)NanosecondsPerProperty * _names.Count);
         var isKnown = name == "__key" || _context.Schema.FieldsByName.ContainsKey(name);
         if (!IsGrouped && (isKnown || _wholeDocument is not null))
         {
@@ -187,6 +197,7 @@ internal sealed class Pipeline
         if (!_names.Contains(name))
         {
             _names.Add(name);
+            CheckWidth(_names.Count);
         }
 
         return _names.IndexOf(name);
@@ -205,10 +216,18 @@ internal sealed class Pipeline
             Comparer<ReadOnlyMemory<byte>>.Create((left, right) => left.Span.SequenceCompareTo(right.Span)));
     }
 
+    private long CountMatches() => _matcher.Count() ?? _matcher.Enumerate().LongCount();
+
+    private PropertyValue[] BeginRow(PropertyValue[] row)
+    {
+        _context.Meter.BeginRow();
+        return row;
+    }
+
     private PropertyValue[] CreateRow(Candidate candidate)
     {
         _context.Meter.Charge(NanosecondsPerProperty * (5L + _firstNames.Count));
-        var row = new PropertyValue[_firstNames.Count];
+        var row = BeginRow(new PropertyValue[_firstNames.Count]);
         _computed.ForEach(computed => row[computed.Property] = computed.Get(candidate));
         return _loaded.Count == 0 ? row : _context.Read(candidate.Key, document =>
         {

@@ -179,6 +179,7 @@ internal sealed class AggregateCommand(QueryContext context, QueryOptions option
             reducers.Add((function, arguments, name));
         }
 
+        Pipeline.CheckWidth(names.Count + reducers.Count);
         _steps.Add(pipeline => pipeline.Group(names, reducers.ConvertAll(reducer => (
             reducer.Name,
             Reducer.Parse(reducer.Function, reducer.Arguments, list => pipeline.Find(ReadProperty(list)))))));

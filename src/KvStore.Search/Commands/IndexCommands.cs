@@ -137,6 +137,7 @@ internal static class IndexCommands
     private static void Build(Transaction txn, Arguments request, StoredIndex index, bool skipsInitialScan)
     {
         Check(txn, request, index);
+        txn.Growth.HasAddedCode = true;
         if (skipsInitialScan)
         {
             index.BuiltFields = index.GetSchema().Fields.Count;

@@ -3,6 +3,8 @@ namespace KvStore.Search;
 /// <summary><c>FT.INFO index</c></summary>
 internal static class InfoCommand
 {
+    private const string Unlimited = "index_capacity";
+
     // They describe Redis's memory and are always 0, but node-redis 4 finds what follows them by its position.
     private static readonly string[] Placeholders =
     [
@@ -17,7 +19,7 @@ internal static class InfoCommand
         "gc_numeric_trees_missed", "gc_blocks_denied",
     ];
 
-    private static readonly string[] CursorCounts = ["global_idle", "global_total", "index_capacity", "index_total"];
+    private static readonly string[] CursorCounts = ["global_idle", "global_total", Unlimited, "index_total"];
 
     public static Reply Run(Transaction txn, Arguments request)
     {
@@ -46,7 +48,8 @@ internal static class InfoCommand
             ("indexing", index.IsBuilding ? 1 : 0),
             ("percent_indexed", Number(IndexBuild.GetProgress(txn, index, context.Rows))),
             ("gc_stats", Map([.. CollectorPlaceholders.Select(name => (name, Number(0)))])),
-            ("cursor_stats", Map([.. CursorCounts.Select(name => (name, (Reply)cursors))])),
+            ("cursor_stats",
+                Map([.. CursorCounts.Select(name => (name, (Reply)(name == Unlimited ? 0 : cursors)))])),
             .. schema.HasOwnStopWords
                 ? [("stopwords_list", Reply.Array(schema.StopWords.Select(word => (Reply)word)))]
                 : Array.Empty<(string, Reply)>(),

@@ -5,6 +5,10 @@ public static class SearchCommands
 {
     private const CommandFlags Adds = CommandFlags.Write | CommandFlags.DenyOom;
 
+    // A cursor moves once the command has ended, so a transaction would read the same page twice. As a command that
+    // needs no quorum, it waits for the earlier ones, and no refusal can take the place of its page.
+    private const CommandFlags OnCursor = CommandFlags.NoMulti | CommandFlags.NoScript | CommandFlags.Stale;
+
     /// <summary>The declarations, for a <see cref="CommandTable"/>.</summary>
     public static DataCommand[] All { get; } =
     [
@@ -18,9 +22,7 @@ public static class SearchCommands
         Read("ft.info", arity: 2, InfoCommand.Run),
         Read("ft.search", arity: -3, SearchCommand.Run),
         Read("ft.aggregate", arity: -3, AggregateCommand.Run),
-
-        // A transaction would read the same page twice, because a cursor moves only once the command has ended.
-        Read("ft.cursor", arity: -4, AggregateCommand.UseCursor, CommandFlags.NoMulti | CommandFlags.NoScript),
+        Read("ft.cursor", arity: -4, AggregateCommand.UseCursor, OnCursor),
     ];
 
     private static DataCommand Write(

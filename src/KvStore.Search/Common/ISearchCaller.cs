@@ -15,6 +15,7 @@ public interface ISearchCaller : IDataCaller
     /// <summary>Returns a test of whether a request may read a key.</summary>
     Func<ReadOnlyMemory<byte>, bool> CreateKeyFilter(Arguments request, Transaction txn);
 
-    /// <summary>Runs an effect once, if this run of the handler is the last.</summary>
+    /// <summary>Runs an effect on a cursor once, if this run of the handler is the last.</summary>
+    /// <exception cref="CommandException">The transaction has one already, whose memory is not counted yet.</exception>
     void Defer(Transaction txn, Action effect);
 }

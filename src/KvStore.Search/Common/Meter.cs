@@ -7,10 +7,10 @@ internal sealed class Meter(Transaction txn)
     public const int ItemBytes = 96;
 
     private const int NanosecondsPerStep = 1_000;
-    private const int NanosecondsPerCharge = 16 * NanosecondsPerStep;
 
     private readonly long _startedAt = Stopwatch.GetTimestamp();
     private long _nanoseconds;
+    private long _rowBytes;
 
     public Transaction Transaction => txn;
 
@@ -24,13 +24,13 @@ internal sealed class Meter(Transaction txn)
     public void Charge(long nanoseconds)
     {
         _nanoseconds += nanoseconds;
-        if (_nanoseconds < NanosecondsPerCharge)
+        if (_nanoseconds < NanosecondsPerStep)
         {
             return;
         }
 
         txn.Budget.Steps += _nanoseconds / NanosecondsPerStep;
-        _nanoseconds = 0;
+        _nanoseconds %= NanosecondsPerStep;
         if (TimeoutMs > 0 && Stopwatch.GetElapsedTime(_startedAt).TotalMilliseconds > TimeoutMs)
         {
             throw new CommandException($"Timeout limit was reached: the query took more than {TimeoutMs} ms");
@@ -42,6 +42,31 @@ internal sealed class Meter(Transaction txn)
     {
         txn.Budget.RemainingReadBytes -= bytes;
         ThrowIfTooLarge();
+    }
+
+    /// <summary>Counts memory that the query keeps until it begins its next row.</summary>
+    public void RetainForRow(long bytes)
+    {
+        _rowBytes += bytes;
+        Retain(bytes);
+    }
+
+    public void BeginRow()
+    {
+        Retain(-_rowBytes);
+        _rowBytes = 0;
+    }
+
+    /// <summary>Waits for a lock on a thread of the query's own, and can be ended meanwhile.</summary>
+    /// <param name="tryEnter">Waits for at most a number of milliseconds.</param>
+    public void Enter(Func<int, bool> tryEnter)
+    {
+        const int WaitMs = 10;
+        LeaveSharedThread();
+        while (!tryEnter(WaitMs))
+        {
+            Charge(WaitMs * 1_000_000L);
+        }
     }
 
     /// <summary>Ends a query that is beyond a limit, where rows read as missing. The node words the error.</summary>

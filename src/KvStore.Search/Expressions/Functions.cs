@@ -24,6 +24,7 @@ internal static class Functions
             var call = new Call(name, Array.ConvertAll(arguments, argument => argument(row, meter)), meter);
             var result = function(call);
             meter.Charge(NanosecondsPerCall + (4 * result.Bytes));
+            meter.RetainForRow(result.Bytes);
             return result;
         };
     }

@@ -63,6 +63,7 @@ internal static class IndexWriter
         }
         else if (outdated.Count + added.Count > 0)
         {
+            txn.Growth.HasIndexedKey |= listed is null;
             documents.Put(key, RowGroup.Encode(groups));
         }
 

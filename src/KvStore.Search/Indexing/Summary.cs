@@ -16,8 +16,11 @@ internal static class Summary
         BinaryPrimitives.WriteDoubleLittleEndian(summary.AsSpan(1 + (slot * sizeof(double))), first);
     }
 
+    /// <summary>Returns NaN also for a field that was added with <c>SKIPINITIALSCAN</c> after the last write.</summary>
     public static double ReadFirst(ReadOnlySpan<byte> summary, int slot) =>
-        BinaryPrimitives.ReadDoubleLittleEndian(summary[(1 + (slot * sizeof(double)))..]);
+        1 + (slot * sizeof(double)) is var offset && offset < summary.Length
+            ? BinaryPrimitives.ReadDoubleLittleEndian(summary[offset..])
+            : double.NaN;
 
     public static bool HasSeveral(ReadOnlySpan<byte> summary, int slot) => (summary[0] & (1 << slot)) != 0;
 }

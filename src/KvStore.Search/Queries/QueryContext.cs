@@ -103,6 +103,20 @@ internal sealed class QueryContext
         return result;
     }
 
+    /// <summary>Reads a field's values. One that was not checked when the document was indexed may have none.</summary>
+    public List<T> ReadValues<T>(ReadOnlyMemory<byte> key, Func<Document, List<T>> read) => Read(key, document =>
+    {
+        try
+        {
+            return read(document);
+        }
+        catch (InvalidDocumentException)
+        {
+            Meter.Charge(10 * NanosecondsPerDocument);
+            return [];
+        }
+    });
+
     /// <summary>Lazily enumerates the terms after a head that match, as the prefixes of their postings.</summary>
     public IEnumerable<byte[]> FindTerms(byte[] head, TermPattern pattern)
     {

@@ -88,7 +88,17 @@ internal sealed class QueryOptions(QueryContext context)
         if (!types.IsEmpty && !types.Contains(field.Type))
         {
             var expected = string.Join(" or ", types.ToArray().Select(Field.GetTypeName));
-            throw fail($"`{Command.Truncate(name)}` is a {Field.GetTypeName(field.Type)} field, not {expected}");
+            var example = field.Type switch
+            {
+                FieldType.Text => "word",
+                FieldType.Tag => "{tag}",
+                FieldType.Numeric => "[min max]",
+                FieldType.Geo => "[longitude latitude radius km]",
+                _ => "[VECTOR_RANGE radius $vector]",
+            };
+            throw fail(
+                $"`{Command.Truncate(name)}` is a {Field.GetTypeName(field.Type)} field, not {expected}. "
+                + $"It takes :{example}");
         }
 
         context.ThrowIfUnbuilt(field);

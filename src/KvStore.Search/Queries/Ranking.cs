@@ -136,14 +136,13 @@ internal sealed class Ranking(QueryContext context, Matcher matcher)
         return ReadSortValue(candidate.Key, field);
     }
 
-    private PropertyValue ReadSortValue(ReadOnlyMemory<byte> key, Field field) => context.Read(
-        key,
-        document => (field.Type == FieldType.Vector ? [] : document.ReadTexts(field)) switch
+    private PropertyValue ReadSortValue(ReadOnlyMemory<byte> key, Field field) =>
+        context.ReadValues(key, document => document.ReadTexts(field)) switch
         {
             [] => default,
             [var first, ..] when field.Type == FieldType.Numeric => PropertyValue.ParseNumber(first),
             [var first, ..] => field.NormalizeForSorting(first),
-        });
+        };
 
     private int Compare(in Hit left, in Hit right)
     {

@@ -103,7 +103,13 @@ internal static class SchemaParser
             "GEO" => FieldType.Geo,
             "VECTOR" => FieldType.Vector,
             "" => throw new CommandException($"Field `{Command.Truncate(name)}` does not have a type"),
-            _ => throw new CommandException($"Invalid field type `{typeName}` for field `{Command.Truncate(name)}`"),
+            _ => throw new CommandException(
+                $"Invalid field type `{typeName}` for field `{Command.Truncate(name)}`" + schema.Fields switch
+                {
+                    [.., { Type: FieldType.Vector }] => ". If that is an attribute, check the count after FLAT or HNSW",
+                    [.., var last] => $". It is no option of `{Command.Truncate(last.Name)}` either",
+                    _ => "",
+                }),
         };
         var field = new Field(schema.Fields.Count, name, FieldSource.Parse(identifier, schema.Type), type)
         {

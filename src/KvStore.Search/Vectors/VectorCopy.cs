@@ -72,8 +72,7 @@ internal sealed class VectorCopy(Field field, KeySource store) : IDisposable
         UpdateIfBehind(rows, journal, meter);
         if (!_lock.TryEnterReadLock(0))
         {
-            meter.LeaveSharedThread();
-            _lock.EnterReadLock();
+            meter.Enter(_lock.TryEnterReadLock);
         }
 
         try
@@ -130,8 +129,7 @@ internal sealed class VectorCopy(Field field, KeySource store) : IDisposable
                 return;
             }
 
-            meter.LeaveSharedThread();
-            _lock.EnterWriteLock();
+            meter.Enter(_lock.TryEnterWriteLock);
         }
 
         try

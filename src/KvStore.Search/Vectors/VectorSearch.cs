@@ -46,7 +46,7 @@ internal sealed class VectorSearch(VectorQuery query, IndexRows rows, Meter mete
     {
         if (query.Filter is not null)
         {
-            SearchRows(query.Filter.Keys);
+            SearchRows(query.Filter.Keys, filter: null);
             return;
         }
 
@@ -56,12 +56,13 @@ internal sealed class VectorSearch(VectorQuery query, IndexRows rows, Meter mete
         }
     }
 
-    private void SearchRows(IEnumerable<ReadOnlyMemory<byte>> keys)
+    // Only a key with a vector is sure to be in the index, as the filter needs it to be.
+    private void SearchRows(IEnumerable<ReadOnlyMemory<byte>> keys, IKeyFilter? filter)
     {
         var finder = new RowFinder(meter.Transaction, rows[IndexTree.Vectors]);
         foreach (var key in keys)
         {
-            if (finder.Find(_head, key.Span) is { } vector)
+            if (finder.Find(_head, key.Span) is { } vector && filter?.Contains(key) != false)
             {
                 _neighbors.Add(key, Measure(vector.Span));
             }
@@ -71,7 +72,7 @@ internal sealed class VectorSearch(VectorQuery query, IndexRows rows, Meter mete
     private void SearchCopy(VectorCopy copy, HashSet<ReadOnlyMemory<byte>> changed)
     {
         var slots = copy.Slots;
-        SearchRows(changed.Where(key => query.Filter?.Contains(key) != false));
+        SearchRows(changed, query.Filter);
 
         // With m of n documents to choose from, the graph passes n/m times as many as without a filter.
         var ef = Math.Max(query.EfRuntime, query.Count ?? 0);

@@ -46,6 +46,7 @@ public sealed class DatabaseCatalog
         Eviction = EvictionSettings.Decode(stored.Eviction);
         Slots = stored.Slots is null ? null : SlotMap.Decode(stored.Slots);
         Indexes = [.. stored.Indexes];
+        IndexPrefixCount = stored.Indexes.Sum(listed => listed.Prefixes.Count);
         Clock = new([.. stored.ClockSteps.Select(step => new ClockStep(step.AtMs, step.OffsetMs))]);
     }
 
@@ -72,6 +73,9 @@ public sealed class DatabaseCatalog
 
     /// <summary>The search indexes of all databases. They must not be modified.</summary>
     public ImmutableArray<StoredIndex> Indexes { get; }
+
+    /// <summary>The number of their prefixes, with each of which a written key is compared.</summary>
+    internal int IndexPrefixCount { get; }
 
     /// <summary>Whether the operator has agreed that the store becomes the first shard, with its keys.</summary>
     public bool AllowsSharding => _stored.AllowsSharding;

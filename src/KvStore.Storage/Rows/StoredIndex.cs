@@ -6,11 +6,9 @@ public sealed partial class StoredIndex
     /// <summary>What the indexer has made of the <see cref="Arguments"/>. It is neither stored nor cloned.</summary>
     public object? Schema { get; set; }
 
-    /// <summary>The trees, in the order of <see cref="IndexTree"/>.</summary>
-    internal TreeId[] Trees => field ??=
-    [
-        .. Enum.GetValues<IndexTree>().Select(tree => new TreeId([ElementRow.Marker, .. Id.Span[..^1], (byte)tree])),
-    ];
+    /// <summary>What the rows of each tree start with, in the order of <see cref="IndexTree"/>.</summary>
+    internal byte[][] TreePrefixes => field ??=
+        [.. Enum.GetValues<IndexTree>().Select(tree => (byte[])[ElementRow.Marker, .. Id.Span[..^1], (byte)tree])];
 
     internal bool IsValid => Id.Span is [ElementRow.IndexMarker, ..] && Id.Length == ElementRow.IdBytes;
 

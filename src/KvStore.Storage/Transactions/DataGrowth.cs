@@ -20,11 +20,14 @@ public struct DataGrowth
     /// <summary>Takes the place of <see cref="HasAddedData"/> for a script with <c>allow-oom</c>.</summary>
     public bool HasAllowOomData { get; set; }
 
-    /// <summary>Whether the added data includes a function or a script, which no deletion makes up for.</summary>
+    /// <summary>Whether the added data includes a function, a script or an index, which no deletion makes up for.</summary>
     public bool HasAddedCode { get; set; }
 
     /// <summary>Whether a key was moved to another database, which adds no data but grows that database.</summary>
     public bool HasMovedKey { get; set; }
+
+    /// <summary>Whether a key has entered a search index, as it can without a new value or name.</summary>
+    public bool HasIndexedKey { get; set; }
 
     /// <summary>Whether the transaction has run a script or a function.</summary>
     public bool HasRunScript { get; set; }
@@ -61,7 +64,7 @@ public struct DataGrowth
         var (deletedKeys, _, growthBytes) = Measure(writes);
         var endsWithDeletionsOnly = deletedKeys == writes.Keys.Length && (writes.DeletesAll || deletedKeys > 0);
         var addsData = HasAddedData || HasAllowOomData;
-        var addsAnything = addsData || HasAddedDelivery || HasAddedFieldExpiry || AddsKeyNames(writes);
+        var addsAnything = addsData || HasAddedDelivery || HasAddedFieldExpiry || HasIndexedKey || AddsKeyNames(writes);
         if (!addsAnything || (endsWithDeletionsOnly && !HasAddedCode))
         {
             return GrowthKind.None;

@@ -91,6 +91,11 @@ public struct ExecutionBudget()
     /// <summary>The number of writes to keys and elements, including those that later ones replaced.</summary>
     public long WriteCount { get; private set; }
 
+    /// <summary>The part of them that was not derived for search indexes, which a mere query can bring about.</summary>
+    public readonly long CommandWriteCount => WriteCount - DerivedWriteCount;
+
+    internal long DerivedWriteCount { get; set; }
+
     /// <summary>An upper bound on the number of rows and events in the transaction's entry.</summary>
     public int WrittenRowCount { get; private set; }
 

@@ -28,15 +28,15 @@ public sealed class OrderedRows
     private readonly Transaction _txn;
     private WriteSet<Row>? _writes;
     private List<Row>? _unmergedWrites; // The writes that _tree lacks.
-    private long _replacedBytes; // An upper bound on how much of them has been overwritten.
+    private int _replacedBytes; // An upper bound on how much of them has been overwritten.
     private TreeSnapshot _snapshot;
     private bool _isOpen;
     private bool _isPinned; // Whether _tree comes from the pinned state, because the cache has moved on.
     private RowTree _tree;
     private RowTree _treeBeforeLoads;
-    private long _unevictedBytes; // What _tree had beyond _treeBeforeLoads when it last let go.
+    private int _unevictedBytes; // What _tree had beyond _treeBeforeLoads when it last let go.
     private int _loadBytes = FirstLoadBytes;
-    private long? _tailSequence; // Set if the rows follow the log's tail: the sequence number when Version was read.
+    private long _tailSequence = -1; // If the rows follow the log's tail: the sequence number before Version was read.
 
     /// <param name="version">The log index as of which the rows are read; see <see cref="TreeId"/>.</param>
     internal OrderedRows(Transaction txn, TreeId id, long version)
@@ -64,7 +64,7 @@ public sealed class OrderedRows
     /// <summary>The size of the rows that were loaded from disk, and that this object keeps alive.</summary>
     internal long LoadedBytes { get; private set; }
 
-    private ReadStart Start => new(_tailSequence ?? _txn.StartSequence, _txn.Source.IncludesHidden);
+    private ReadStart Start => new(Math.Max(_tailSequence, _txn.StartSequence), _txn.Source.IncludesHidden);
 
     /// <summary>Adds the last write to each row to a block. Call it only if it <see cref="HasWrites"/>.</summary>
     internal void PackWrites(RowBlockBuilder block)
@@ -97,7 +97,7 @@ public sealed class OrderedRows
     {
         var sequence = _txn.Source.Changes.Sequence;
         var version = _txn.RequireCache().Entries.GetPrefixIndex(_txn.Source.IncludesHidden);
-        if (version != Version || _tailSequence is null)
+        if (version != Version || _tailSequence < 0)
         {
             _isOpen = false;
         }
@@ -314,7 +314,7 @@ public sealed class OrderedRows
             }
 
             // The list must not keep many replaced values alive.
-            _replacedBytes += GetStoredBytes(replaced);
+            _replacedBytes = int.CreateSaturating((long)_replacedBytes + GetStoredBytes(replaced));
             if (_replacedBytes > MaxRetainedBytes && _unmergedWrites is not null)
             {
                 MergeWrites();
@@ -383,7 +383,7 @@ public sealed class OrderedRows
             return;
         }
 
-        if (_tailSequence is not null)
+        if (_tailSequence >= 0)
         {
             do
             {
@@ -482,7 +482,7 @@ public sealed class OrderedRows
             tree = _treeBeforeLoads;
         }
 
-        _unevictedBytes = tree.Bytes - _treeBeforeLoads.Bytes;
+        _unevictedBytes = int.CreateSaturating(tree.Bytes - _treeBeforeLoads.Bytes);
         return tree;
     }
 }

@@ -528,7 +528,9 @@ public sealed class Transaction(KeySource source)
         var ns = Namespace;
         SaveCollections();
         _growth.IsAddingData = false;
+        var writeCount = _budget.WriteCount;
         _unindexedKeys.Flush(this, _writes);
+        _budget.DerivedWriteCount += _budget.WriteCount - writeCount;
         _growth.IsAddingData = isAddingData;
         SelectNamespace(ns);
         if (HasCacheMiss)

@@ -12,22 +12,29 @@ internal sealed class RespConnection(IPEndPoint server, TimeSpan timeout, SslCli
     private TcpClient? _client;
     private StreamReader? _replies;
 
-    /// <summary>Sends a command of ASCII text.</summary>
+    /// <summary>Sends a command, each of whose characters stands for a byte.</summary>
     /// <returns>The strings of the reply, flattened. Only a bulk string comes without its type's character.</returns>
     /// <exception cref="IOException">The connection has failed, or timed out.</exception>
-    public List<string> Execute(params IReadOnlyList<string> command)
+    public List<string> Execute(params IReadOnlyList<string> command) => ExecutePipeline([command]);
+
+    /// <summary>Sends commands like <see cref="Execute"/>, all before the first reply is read.</summary>
+    public List<string> ExecutePipeline(IReadOnlyList<IReadOnlyList<string>> commands)
     {
-        var request = new StringBuilder($"*{command.Count}\r\n");
-        foreach (var argument in command)
+        var request = new StringBuilder();
+        foreach (var command in commands)
         {
-            request.Append('$').Append(argument.Length).Append("\r\n").Append(argument).Append("\r\n");
+            request.Append('*').Append(command.Count).Append("\r\n");
+            foreach (var argument in command)
+            {
+                request.Append('$').Append(argument.Length).Append("\r\n").Append(argument).Append("\r\n");
+            }
         }
 
         try
         {
-            _replies ??= new StreamReader(Connect(), Encoding.ASCII);
-            _replies.BaseStream.Write(Encoding.ASCII.GetBytes(request.ToString()));
-            return ReadReply(_replies);
+            _replies ??= new StreamReader(Connect(), Encoding.Latin1);
+            _replies.BaseStream.Write(Encoding.Latin1.GetBytes(request.ToString()));
+            return ReadReplies(_replies, commands.Count);
         }
         catch (Exception e) when (e is IOException or SocketException)
         {
@@ -44,10 +51,10 @@ internal sealed class RespConnection(IPEndPoint server, TimeSpan timeout, SslCli
         _replies = null;
     }
 
-    private static List<string> ReadReply(StreamReader replies)
+    private static List<string> ReadReplies(StreamReader replies, int count)
     {
         List<string> strings = [];
-        for (var remaining = 1; remaining > 0; remaining--)
+        for (var remaining = count; remaining > 0; remaining--)
         {
             var line = replies.ReadLine() ?? throw new EndOfStreamException();
             var length = line[0] is '*' or '$' ? int.Parse(line[1..], CultureInfo.InvariantCulture) : -1;

@@ -8,6 +8,10 @@ internal sealed class ProximityMatcher(Meter meter, List<Matcher> parts, long sl
 {
     private readonly List<int>[] _positions = [.. parts.Select(_ => new List<int>())];
 
+    public long Slop => slop;
+
+    public bool IsInOrder => isInOrder;
+
     public override IEnumerable<Candidate> Enumerate() => base.Enumerate().Where(candidate => AreClose(candidate));
 
     public override bool Matches(in Candidate candidate) => base.Matches(candidate) && AreClose(candidate);

@@ -74,7 +74,7 @@ internal sealed class RangeMatcher : Matcher
             return Contains(Summary.ReadFirst(summary, slot));
         }
 
-        return _context.Read(candidate.Key, document => document.ReadNumbers(Field)).Exists(Contains);
+        return _context.ReadValues(candidate.Key, document => document.ReadNumbers(Field)).Exists(Contains);
     }
 
     private bool Contains(double number)

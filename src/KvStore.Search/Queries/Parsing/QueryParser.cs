@@ -144,11 +144,11 @@ internal sealed class QueryParser
             case '*' when !_text.IsAtSuffix:
                 _cursor.Position++;
                 return PostingMatcher.All(_context);
-            case 'i' or 'I' when _options.Dialect > 1 && _cursor.TryRead("ismissing("):
+            case 'i' or 'I' when _cursor.TryRead("ismissing("):
                 return _filters.ParseMissing();
             default:
                 List<Matcher?> terms = [_text.ParseTerm(fields)];
-                while (_options.Dialect == 1 && HasOperand() && Words.StartsWithWord(_cursor.Rest.Span))
+                while (_options.Dialect == 1 && HasOperand() && IsAtWord())
                 {
                     terms.Add(_text.ParseTerm(fields));
                 }
@@ -156,6 +156,8 @@ internal sealed class QueryParser
                 return Intersect([.. terms.OfType<Matcher>()], _options.Slop, _options.IsInOrder);
         }
     }
+
+    private bool IsAtWord() => Words.StartsWithWord(_cursor.Rest.Span) && !_cursor.Rest.Span.StartsWith("ismissing("u8);
 
     private Matcher? ParseField(HashSet<int>? outerFields)
     {
@@ -210,7 +212,8 @@ internal sealed class QueryParser
         });
         if (matcher is AndMatcher intersection && (slop is not null || isInOrder is not null))
         {
-            matcher = Intersect(intersection.Parts, slop ?? _options.Slop, isInOrder ?? _options.IsInOrder);
+            var phrase = intersection as ProximityMatcher;
+            matcher = Intersect(intersection.Parts, slop ?? phrase?.Slop, isInOrder ?? phrase?.IsInOrder ?? false);
         }
 
         return matcher is null || weight is null ? matcher : new WeightedMatcher(matcher, matcher, weight.Value);

@@ -15,7 +15,7 @@ internal sealed class QueryReader(QueryContext context, QueryOptions options, Re
         && Words.StartsWithWord(Cursor.Rest.Span[1..]);
 
     /// <summary>Whether <c>w'pattern'</c> follows.</summary>
-    public bool IsAtWildcard => options.Dialect > 1 && Cursor.Current == 'w' && Cursor.Peek(1) is '\'' or '"'
+    public bool IsAtWildcard => Cursor.Current == 'w' && Cursor.Peek(1) is '\'' or '"'
         && Cursor.Rest.Span[2..].Contains((byte)Cursor.Peek(1));
 
     public ReadOnlyMemory<byte> ReadParameter()

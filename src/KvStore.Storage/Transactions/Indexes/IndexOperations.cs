@@ -29,9 +29,9 @@ public static class IndexOperations
             return;
         }
 
-        foreach (var tree in indexes[true].SelectMany(index => index.Trees))
+        foreach (var prefix in indexes[true].SelectMany(index => index.TreePrefixes))
         {
-            txn.DropRows(txn.OpenIndexTree(tree));
+            txn.DropRows(txn.OpenIndexTree(new TreeId(prefix)));
         }
 
         txn.PutCatalog(txn.Catalog.WithIndexes(indexes[false]));

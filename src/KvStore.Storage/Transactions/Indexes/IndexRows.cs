@@ -11,7 +11,7 @@ public sealed class IndexRows
     {
         _txn = txn;
         _index = index;
-        _scratch = version is null ? null : new OrderedRows?[index.Trees.Length];
+        _scratch = version is null ? null : new OrderedRows?[index.TreePrefixes.Length];
         Version = version ?? 0;
     }
 
@@ -20,7 +20,7 @@ public sealed class IndexRows
 
     /// <summary>Returns one of the trees.</summary>
     public OrderedRows this[IndexTree tree] => _scratch is null
-        ? _txn.OpenIndexTree(_index.Trees[(int)tree])
+        ? _txn.OpenIndexTree(GetId(tree))
         : _scratch[(int)tree] ??= CreateScratch(tree);
 
     /// <summary>Opens an index to update it for a key that the transaction has already read.</summary>
@@ -33,7 +33,7 @@ public sealed class IndexRows
         var rows = new IndexRows(txn, index, version: null);
         if (index.IsBuilding)
         {
-            txn.AddToReadSet(index.Trees[(int)IndexTree.Progress]);
+            txn.AddToReadSet(rows.GetId(IndexTree.Progress));
         }
 
         return rows;
@@ -46,23 +46,25 @@ public sealed class IndexRows
     {
         txn.UpdateIndexes();
         txn.Source.OnKeyRead();
-        foreach (var tree in index.Trees)
+        foreach (var prefix in index.TreePrefixes)
         {
-            txn.AddToReadSet(tree);
+            txn.AddToReadSet(new TreeId(prefix));
         }
 
         return new IndexRows(txn, index, txn.ObserveKeyspace().Position.Index);
     }
 
     /// <summary>For a query: opens a tree as of the <see cref="Version"/>, without any uncommitted writes.</summary>
-    public OrderedRows OpenLogged(IndexTree tree) => new(_txn, _index.Trees[(int)tree], Version) { IsScratch = true };
+    public OrderedRows OpenLogged(IndexTree tree) => new(_txn, GetId(tree), Version) { IsScratch = true };
 
     /// <summary>Returns the names of the rows in which a tree can differ from <see cref="OpenLogged"/>.</summary>
     public IEnumerable<ReadOnlyMemory<byte>> GetUnloggedNames(IndexTree tree) =>
         this[tree].Writes.ToArray().Select(row => row.Key);
 
     /// <summary>Returns the journal of a tree, or null if the transaction's cache has been replaced.</summary>
-    public RowJournal? GetJournal(IndexTree tree) => _txn.Cache?.GetJournal(_index.Trees[(int)tree]);
+    public RowJournal? GetJournal(IndexTree tree) => _txn.Cache?.GetJournal(GetId(tree));
+
+    private TreeId GetId(IndexTree tree) => new(_index.TreePrefixes[(int)tree]);
 
     private OrderedRows CreateScratch(IndexTree tree)
     {

@@ -6,7 +6,7 @@ namespace KvStore.Storage;
 /// </summary>
 internal struct UnindexedKeys
 {
-    private const int IndexesPerStep = 64;
+    private const int PrefixesPerStep = 64;
 
     private HashSet<ReadOnlyMemory<byte>>? _storedKeys;
 
@@ -17,7 +17,7 @@ internal struct UnindexedKeys
     {
         var ns = StoredKey.GetNamespace(storedKey.Span);
         var key = StoredKey.Decode(storedKey).Span;
-        txn.Budget.Steps += txn.Catalog.Indexes.Length / IndexesPerStep;
+        txn.Budget.Steps += txn.Catalog.IndexPrefixCount / PrefixesPerStep;
         foreach (var index in txn.Catalog.Indexes)
         {
             if (index.Covers(ns, key))

@@ -1,0 +1,96 @@
+using Google.Protobuf;
+using KvStore.Resp;
+using KvStore.Search;
+using KvStore.Tests.Redis;
+using Microsoft.Extensions.Time.Testing;
+
+namespace KvStore.Tests.Search;
+
+/// <summary>The steps and the expressions of <c>FT.AGGREGATE</c>.</summary>
+public sealed class AggregateTests
+{
+    [Theory]
+    [InlineData("LOAD 3 @n AS m LIMIT 1 1", "4: m 2")]
+    [InlineData("LOAD * FILTER \"@other == 'x'\"", "1: other x t a n 1")]
+    [InlineData("LOAD 1 __key FILTER !exists(@n)", "1: __key d")]
+    [InlineData("SORTBY 2 @n DESC MAX 2", "4: n 6 | n 2")]
+    [InlineData("LOAD 1 __key SORTBY 4 @t DESC @n ASC LIMIT 0 2", "4: __key c t b,c n 6 | __key d t b")]
+    [InlineData("GROUPBY 0 REDUCE COUNT 0", "1: __generated_aliascount 4")]
+    [InlineData("GROUPBY 1 @t LIMIT 0 0", "3: ")]
+    [InlineData("GROUPBY 1 @t REDUCE SUM 1 @n AS s FILTER @s>3", "1: t b,c s 6")]
+    [InlineData("APPLY split(@t) AS t GROUPBY 1 @t REDUCE COUNT 0 AS c", "3: t a c 2 | t b c 2 | t c c 1")]
+    [InlineData("GROUPBY 0 REDUCE AVG 1 @n AS a REDUCE QUANTILE 2 @n 0.5 AS q", "1: a 3 q 2")]
+    [InlineData("GROUPBY 0 REDUCE STDDEV 1 @n AS s REDUCE COUNT_DISTINCT 1 @t AS c", "1: s 2.64575131106 c 3")]
+    [InlineData("GROUPBY 0 REDUCE FIRST_VALUE 4 @t BY @n DESC AS f", "1: f b,c")]
+    [InlineData("GROUPBY 1 @t REDUCE COUNT 0 AS c GROUPBY 1 @c REDUCE COUNT 0 AS d", "2: c 2 d 1 | c 1 d 2")]
+    [InlineData("GROUPBY 1 @t SORTBY 1 @n", "Property `n` not loaded nor in pipeline")]
+    [InlineData("APPLY @n+1 AS m", "n: has no value, consider using EXISTS")]
+    [InlineData("GROUPBY 0 REDUCE HLL 1 @n", "No such reducer: HLL")]
+    public void The_steps_run_in_order(string steps, string expected)
+    {
+        using var store = new CommandHarness();
+        store.Given("FT.CREATE i SCHEMA t TAG n NUMERIC");
+        store.Given("HSET a t a n 1 other x", "HSET b t a n 2 other y", "HSET c t b,c n 6 other y");
+        store.Given("HSET d t b other y");
+
+        Assert.Equal(expected, Describe(store.Execute(RedisClient.SplitArguments($"FT.AGGREGATE i * {steps}"))));
+    }
+
+    [Theory]
+    [InlineData("1 + 2 * 3 ^ 2 % 4 - -1", "4")]
+    [InlineData("1 < 2 && !(2 <= '1') || 0", "1")]
+    [InlineData("format('%s%%%s', upper('é'), 1.5)", "É%1.5")]
+    [InlineData("substr('hello', -3, -1)", "ll")]
+    [InlineData("case(0, 'a', 'b')", "b")]
+    [InlineData("timefmt(1700000000)", "2023-11-14T22:13:20Z")]
+    [InlineData("timefmt(1700000000, '%a %e %b %y, day %j')", "Tue 14 Nov 23, day 318")]
+    [InlineData("parsetime('14.11.2023 22:13', '%d.%m.%Y %H:%M')", "1699999980")]
+    [InlineData("month(1700000000) + hour(3601) + dayofweek(0)", "1698800404")]
+    [InlineData("geodistance('0,0', 1, 0)", "111226.3")]
+    [InlineData("1 +", "Syntax error at offset 3 at the end: expected a name")]
+    [InlineData("1 + no(2)", "Syntax error at offset 4 near no(2): no function has this name and takes 1 arguments")]
+    [InlineData("'a' * 2", "Could not convert `a` to a number")]
+    public void An_expression_has_a_value_or_an_error(string expression, string expected)
+    {
+        using var store = new CommandHarness();
+        store.Given("FT.CREATE i SCHEMA t TAG", "HSET a t a");
+
+        var reply = store.Execute("FT.AGGREGATE", "i", "*", "APPLY", expression, "AS", "x");
+
+        Assert.Equal(expected, Describe(reply).Replace("1: x ", ""));
+    }
+
+    [Theory]
+    [InlineData(" REDUCE TOLIST 1 @t AS a{0}", "GROUPBY 0", 600, "ERR there are too many properties")]
+    [InlineData(" APPLY format('%s%s',@t,@t) AS t", "", 22, "ERR the command reads too much")]
+    public void A_row_cannot_grow_without_bounds(string step, string first, int count, string error)
+    {
+        using var store = new CommandHarness();
+        store.Given("FT.CREATE i SCHEMA t TAG", "HSET a t abcd");
+        var steps = Enumerable.Range(0, count).Select(i => step.Replace("{0}", $"{i}"))
+            .Concat(Enumerable.Range(0, 20).Select(i => $" APPLY format(@t) AS copy{i}"));
+
+        var reply = store.RunLine($"FT.AGGREGATE i * {first}{string.Concat(steps)} GROUPBY 0");
+
+        Assert.StartsWith($"-{error}", reply);
+    }
+
+    [Fact]
+    public void An_idle_cursor_is_deleted_with_its_memory()
+    {
+        var time = new FakeTimeProvider();
+        var cursors = new Cursors(time);
+        cursors.Put(1, new Cursors.Cursor(ByteString.Empty, "default", new Reply[1], 1, TimeSpan.FromSeconds(1), 100));
+
+        cursors.RemoveIdle();
+        Assert.Equal(100, cursors.Bytes);
+        time.Advance(TimeSpan.FromSeconds(2));
+        cursors.RemoveIdle();
+
+        Assert.Equal((null, 0), (cursors.Find(1), cursors.Bytes));
+    }
+
+    private static string Describe(Reply reply) => reply.For(isResp3: false).Items is [var total, .. var rows]
+        ? $"{total.Number}: {string.Join(" | ", rows.Select(row => string.Join(' ', row.Items!.Select(Describe))))}"
+        : reply.ToText();
+}

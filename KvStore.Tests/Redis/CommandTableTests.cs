@@ -21,6 +21,7 @@ public sealed class CommandTableTests
     {
         var declared = typeof(BuiltInCommands).Assembly.GetTypes()
             .Concat(typeof(DataCommands).Assembly.GetTypes())
+            .Concat(typeof(KvStore.Search.SearchCommands).Assembly.GetTypes())
             .Select(type => type.GetProperty("All"))
             .Where(property => property?.GetMethod?.IsStatic == true)
             .Where(property => property?.PropertyType.IsAssignableTo(typeof(IEnumerable<Command>)) == true)

@@ -180,7 +180,7 @@ public sealed class ComplexityTests(SizedStores stores) : IClassFixture<SizedSto
     {
         stores.Large.Reopen();
 
-        Assert.Equal($":{SizedStores.LargeSize + 10}", stores.Large.Run("DBSIZE"));
+        Assert.Equal($":{SizedStores.LargeSize + 11}", stores.Large.Run("DBSIZE"));
         Assert.InRange(stores.Large.RowsTouched, 0, MaxRowsPerLoad);
     }
 

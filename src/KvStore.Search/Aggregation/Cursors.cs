@@ -11,8 +11,18 @@ internal sealed class Cursors(TimeProvider time)
     /// <summary>The memory that all cursors hold.</summary>
     public long Bytes => Volatile.Read(ref _bytes);
 
-    /// <summary>Returns an ID that no other node has either, and that JavaScript can hold in a number.</summary>
-    public static long CreateId() => Random.Shared.NextInt64(1, 1L << 53);
+    /// <summary>Returns a free ID. It has 31 bits, because Redis OM for .NET keeps it in an <c>int</c>.</summary>
+    /// <remarks>It is random, so that after a failover a client is unlikely to continue another one's cursor.</remarks>
+    public long CreateId()
+    {
+        long id;
+        do
+        {
+            id = Random.Shared.Next(1, int.MaxValue);
+        }
+        while (_cursors.ContainsKey(id));
+        return id;
+    }
 
     public int Count(ByteString indexId) => _cursors.Count(item => item.Value.IndexId == indexId);
 

@@ -1,6 +1,6 @@
 namespace KvStore.Search;
 
-/// <summary><c>FT.AGGREGATE index query [step …]</c>, and <c>FT.CURSOR</c>, which reads its result in pages.</summary>
+/// <summary><c>FT.AGGREGATE index query [step …]</c>, and <c>FT.CURSOR</c>, which reads it in pages.</summary>
 internal sealed class AggregateCommand(QueryContext context, QueryOptions options)
 {
     private const int MaxSteps = 200; // A row passes through them on one stack.
@@ -68,9 +68,12 @@ internal sealed class AggregateCommand(QueryContext context, QueryOptions option
         var page = cursor.Rows[..Math.Min(cursor.PageSize, cursor.Rows.Count)];
         var rest = cursor with { Rows = cursor.Rows[page.Count..] };
         txn.Budget.Steps += page.Count / 4;
-        Action advance = rest.Rows.Count > 0 ? () => cursors.Put(id, rest) : () => cursors.Remove(id);
+
+        // As in Redis, only a page that is not full closes the cursor, so a client can delete it after a full one.
+        var staysOpen = page.Count == cursor.PageSize;
+        Action advance = staysOpen ? () => cursors.Put(id, rest) : () => cursors.Remove(id);
         ISearchCaller.Require(txn).Defer(txn, advance);
-        return new[] { CreateReply(total ?? page.Count, page), rest.Rows.Count > 0 ? id : 0 };
+        return new[] { CreateReply(total ?? page.Count, page), staysOpen ? id : 0 };
     }
 
     private static Reply CreateReply(long total, ArraySegment<Reply> rows)
@@ -213,10 +216,10 @@ internal sealed class AggregateCommand(QueryContext context, QueryOptions option
         var caller = ISearchCaller.Require(txn);
         CommandException.ThrowIfOverLimit(
             "ERR the open cursors would take too much memory",
-            rows.Count > pageSize ? engine.Cursors.Bytes + bytes : 0,
+            rows.Count >= pageSize ? engine.Cursors.Bytes + bytes : 0,
             caller.ClientMemoryBytes / CursorMemoryDivisor);
         var maxIdle = TimeSpan.FromMilliseconds(_maxIdleMs);
         var cursor = new Cursors.Cursor(context.Index.Id, caller.UserName, rows.ToArray(), pageSize, maxIdle, bytes);
-        return ReadPage(txn, Cursors.CreateId(), cursor, total);
+        return ReadPage(txn, engine.Cursors.CreateId(), cursor, total);
     }
 }

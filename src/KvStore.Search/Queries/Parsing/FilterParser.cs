@@ -59,6 +59,20 @@ internal sealed class FilterParser(QueryReader reader)
         return OrMatcher.Create(_context, [.. prefixes.Select(prefix => new PostingMatcher(_context, prefix))]);
     }
 
+    /// <summary>Parses what follows <c>@name:({</c> in <c>@name:({a}|{b})</c>, which LangChain writes.</summary>
+    public Matcher ParseTagLists(Field field)
+    {
+        List<Matcher> lists = [ParseTags(field)];
+        while (_cursor.TryRead("|"))
+        {
+            _cursor.Expect("{");
+            lists.Add(ParseTags(field));
+        }
+
+        _cursor.Expect(")");
+        return OrMatcher.Create(_context, lists);
+    }
+
     // Returns the prefixes of the postings. Only a bar, a brace, and a star at either end need a backslash.
     private IEnumerable<byte[]> ParseTag(Field field)
     {

@@ -160,11 +160,11 @@ internal sealed class QueryParser
     private Matcher? ParseField(HashSet<int>? outerFields)
     {
         var start = _cursor.Position++;
-        List<string> names = [_cursor.ReadName()];
+        List<string> names = [_reader.ReadFieldName()];
         while (_cursor.TryRead("|"))
         {
             _cursor.TryRead("@");
-            names.Add(_cursor.ReadName());
+            names.Add(_reader.ReadFieldName());
         }
 
         if (!_cursor.TryRead(":"))
@@ -178,6 +178,11 @@ internal sealed class QueryParser
                 : _cursor.TryRead("[") && _cursor.TryRead("VECTOR_RANGE")
                     ? _vectors.ParseRange(_reader.GetField(name, start, FieldType.Vector))
                     : _filters.ParseRange(_reader.GetField(name, start, FieldType.Numeric, FieldType.Geo));
+        }
+
+        if (names is [var tagName] && _cursor.TryRead("({"))
+        {
+            return _filters.ParseTagLists(_reader.GetField(tagName, start, FieldType.Tag));
         }
 
         var fields = names.Select(name => _reader.GetField(name, start, FieldType.Text).Number)

@@ -30,10 +30,10 @@ internal sealed class QueryReader(QueryContext context, QueryOptions options, Re
         return value;
     }
 
-    /// <summary>Reads a parameter, or else what stands before the next space or bracket.</summary>
+    /// <summary>Reads a parameter, or else what stands before the next space, bracket or arrow.</summary>
     public ReadOnlyMemory<byte> ReadValue() => Cursor.SkipSpace() == '$'
         ? ReadParameter()
-        : Cursor.ReadUntil(next => next <= ' ' || ",;|()[]{}".Contains(next));
+        : Cursor.ReadUntil(next => next <= ' ' || ",;|()[]{}=".Contains(next));
 
     public double ReadNumber()
     {
@@ -74,7 +74,20 @@ internal sealed class QueryReader(QueryContext context, QueryOptions options, Re
     {
         Cursor.Expect("@");
         var start = Cursor.Position - 1;
-        return GetField(Cursor.ReadName(), start, types);
+        return GetField(ReadFieldName(), start, types);
+    }
+
+    /// <summary>Reads the name of a field. Its periods need no backslash, because LangChain writes none.</summary>
+    public string ReadFieldName()
+    {
+        var name = new StringBuilder(Cursor.ReadName());
+        while (Cursor.Current == '.')
+        {
+            Cursor.Position++;
+            name.Append('.').Append(Cursor.ReadName());
+        }
+
+        return name.ToString();
     }
 
     /// <param name="position">Where the query has the name.</param>

@@ -3,7 +3,7 @@ namespace KvStore.Search;
 /// <summary>Splits text into words, alike in documents and in queries.</summary>
 /// <remarks>
 /// A word consists of letters, digits, underscores, symbols beyond ASCII, and any character after a backslash. Unlike
-/// in Redis, line breaks and the punctuation of all scripts separate words too, so that <c>“red”</c> is found as red.
+/// in Redis, line breaks and the punctuation of all scripts separate words too, so that red finds <c>“red”</c>.
 /// </remarks>
 internal static class Words
 {

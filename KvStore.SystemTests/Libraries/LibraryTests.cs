@@ -1,3 +1,5 @@
+using StackExchange.Redis;
+
 namespace KvStore.SystemTests.Libraries;
 
 /// <summary>
@@ -21,6 +23,10 @@ public sealed class LibraryTests(AppHostFixture fixture, SharedFailover failover
         ["RedisRateLimiting"] = RateLimits.FixedWindowAsync,
         ["Hangfire"] = Jobs.HangfireAsync,
         ["Orleans"] = Grains.OrleansAsync,
+        ["Redis.OM on hashes"] = ObjectMapping.HashesAsync,
+        ["Redis.OM on JSON"] = ObjectMapping.JsonAsync,
+        ["NRedisStack in RESP2"] = target => Searches.NRedisStackAsync(target, RedisProtocol.Resp2),
+        ["NRedisStack in RESP3"] = target => Searches.NRedisStackAsync(target, RedisProtocol.Resp3),
     };
 
     public static TheoryData<string> Names => [.. Scenarios.Keys];

@@ -1,5 +1,6 @@
 // Shared by the Node.js programs: the addresses, and failover helpers.
 const assert = require('node:assert/strict');
+const { createRequire } = require('node:module');
 const { createClient, createSentinel } = require('redis');
 
 // The primary endpoint. Without it, the programs use the nodes as sentinels.
@@ -22,6 +23,12 @@ exports.connectNodeRedis = async options => {
   await client.on('error', error => console.log(`node-redis: ${error.message}`)).connect();
   return client;
 };
+
+// Connects to the primary endpoint with the version of node-redis that a library depends on.
+exports.connectBundledRedis = library => createRequire(require.resolve(library))('redis')
+  .createClient({ url })
+  .on('error', error => console.log(`node-redis: ${error.message}`))
+  .connect();
 
 // Tells the test that the first half is done, and returns once the leader has been killed.
 exports.loseLeader = async () => {

@@ -19,11 +19,13 @@ switch (args)
         return await PauseCommand.RunAsync();
     case [WritersCommand.Name, var primaryHost, var sentinelHost]:
         return await WritersCommand.RunAsync(primaryHost, sentinelHost);
+    case ["search-replies", .. var rest]:
+        return await SearchRepliesCommand.RunAsync(rest);
     case ["suite", .. var rest]:
         return await SuiteCommand.RunAsync(rest);
     default:
         Console.Error.WriteLine(
             $"Usage: compare {CompareCommand.Arguments} | distances {DistanceCommand.Arguments} "
-            + $"| kubernetes | suite {SuiteCommand.Arguments}");
+            + $"| kubernetes | search-replies {SearchRepliesCommand.Arguments} | suite {SuiteCommand.Arguments}");
         return 1;
 }

@@ -1,5 +1,5 @@
-// A shop that keeps all of its state in KvStore: a visitor counter, sessions and a cache. It keeps working when the
-// leader is killed.
+// A shop that keeps all of its state in KvStore: searchable products, a visitor counter, sessions and a cache. It keeps
+// working when the leader is killed.
 using System.Net;
 using Microsoft.Extensions.Caching.Distributed;
 using OpenTelemetry;
@@ -17,6 +17,7 @@ builder.AddRedisClient("kvstore");
 builder.Services.AddStackExchangeRedisCache(
     cache => cache.Configuration = builder.Configuration.GetConnectionString("cache"));
 builder.Services.AddSession();
+builder.Services.AddSingleton<Catalog>();
 
 var app = builder.Build();
 app.UseSession();
@@ -39,6 +40,23 @@ app.MapGet("/", async (HttpContext context, IConnectionMultiplexer redis, IDistr
         <h1>Hello, {WebUtility.HtmlEncode(name ?? "guest")}</h1>
         <p>You are visitor <b id="visitors">{visitors}</b>. Today's offer: {offer}.</p>
         <form method="post" action="/name"><input name="name" placeholder="Your name"> <button>Sign in</button></form>
+        <form action="/products">
+          <input type="search" name="words" placeholder="Find a product">
+          <select name="category"><option value="">all<option>drinks<option>dishes</select>
+          <button>Search</button>
+        </form>
+        """, "text/html; charset=utf-8");
+});
+
+app.MapGet("/products", async (string? words, string? category, Catalog catalog) =>
+{
+    var products = await catalog.SearchAsync(words, category);
+    var items = products.Select(product => $"<li>{WebUtility.HtmlEncode(product.Name)}: €{product.Price}</li>");
+    return Results.Content($"""
+        <!DOCTYPE html>
+        <title>Products</title>
+        <h1>{(products.Count > 0 ? "Products" : "No product matches")}</h1>
+        <ul>{string.Concat(items)}</ul>
         """, "text/html; charset=utf-8");
 });
 

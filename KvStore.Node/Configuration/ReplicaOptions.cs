@@ -1,3 +1,4 @@
+using KvStore.Search;
 using KvStore.Storage;
 
 namespace KvStore.Node.Configuration;
@@ -47,6 +48,9 @@ internal record ReplicaOptions : RaftOptions
 
     /// <summary>How long a follower goes on indexing entries after anything else has needed that.</summary>
     public TimeSpan MinIndexingTime { get; init; } = TimeSpan.FromSeconds(1);
+
+    /// <inheritdoc cref="SearchEngine.BuildLimits"/>
+    public IndexBuildLimits IndexBuildLimits { get; init; } = new();
 
     /// <summary>
     /// Whether a slow or hung disk costs a leader its role (Rule 13). False only for the nodes that tests run in one

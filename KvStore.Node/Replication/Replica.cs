@@ -71,7 +71,7 @@ internal sealed class Replica
         Executor = new CommandExecutor(store.State.LogTail, runner, Clock, log);
         Expiration = new ExpirationSweeper(store, Commands, Clock);
         IndexBuilds = new IndexBuildDriver(store.State.LogTail, Commands, Clock);
-        Search = new SearchEngine(store.State.Visible, time);
+        Search = new SearchEngine(store.State.Visible, time) { BuildLimits = options.IndexBuildLimits };
         store.State.Indexer = Search;
         _clockStepper = new ClockStepper(Raft, store.State.LogTail, Commands, log);
         _writes = new PendingWrites(Raft, Commands, Statistics);

@@ -5,8 +5,11 @@ namespace KvStore.Search;
 /// copies of vectors, and the cursors of aggregations. Thread-safe.
 /// </summary>
 /// <param name="store">The node's visible state.</param>
-public sealed class SearchEngine(KeySource store, TimeProvider time) : IIndexer
+public sealed class SearchEngine(KeySource store, TimeProvider time) : IIndexer, IIndexBuilder
 {
+    /// <summary>How much of the build of an index one transaction does.</summary>
+    public IndexBuildLimits BuildLimits { get; init; } = new();
+
     internal VectorCopies Vectors { get; } = new(store, time);
 
     internal Cursors Cursors { get; } = new(time);

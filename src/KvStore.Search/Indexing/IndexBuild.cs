@@ -10,14 +10,6 @@ namespace KvStore.Search;
 /// </remarks>
 public static class IndexBuild
 {
-    // A step delays the writes behind it, and conflicts with those to its keys.
-    private const int MaxKeysPerStep = 1_000;
-    private const int MaxBytesPerStep = 1 << 20;
-
-    // The command that starts a build finishes a small one, so that a program can search at once.
-    private const int MaxKeysAtOnce = 5_000;
-    private const int MaxBytesAtOnce = 8 << 20;
-
     /// <summary>Returns the handler of the next step, or null if no index needs one. This may read the disk.</summary>
     public static Action<Transaction>? FindStep(KeySource logTail, long nowMs)
     {
@@ -37,8 +29,9 @@ public static class IndexBuild
                 return null;
             }
 
+            var limits = GetLimits(logTail);
             var progress = ReadProgress(IndexRows.OpenForWriting(search, found));
-            var keys = FindKeys(search, found, progress.Start, MaxKeysPerStep);
+            var keys = FindKeys(search, found, progress.Start, limits.MaxKeysPerStep);
             return txn =>
             {
                 // A truncation of the log can bring back keys that the search has not seen.
@@ -47,7 +40,7 @@ public static class IndexBuild
                     && ReadProgress(IndexRows.OpenForWriting(txn, index)).Start.Span.SequenceEqual(progress.Start.Span))
                 {
                     txn.BeginCommand(addsData: true);
-                    Run(txn, index, keys, progress.Count, MaxKeysPerStep, MaxBytesPerStep);
+                    Run(txn, index, keys, progress.Count, limits.MaxKeysPerStep, limits.MaxBytesPerStep);
                 }
             };
         }
@@ -62,10 +55,11 @@ public static class IndexBuild
     {
         index.IsBuilding = true;
         txn.PutIndex(index);
-        var keys = FindKeys(txn, index, start: default, MaxKeysAtOnce);
-        if (keys.Count < MaxKeysAtOnce)
+        var limits = GetLimits(txn.Source);
+        var keys = FindKeys(txn, index, start: default, limits.MaxKeysAtOnce);
+        if (keys.Count < limits.MaxKeysAtOnce)
         {
-            Run(txn, index, keys, passedCount: 0, MaxKeysAtOnce, MaxBytesAtOnce);
+            Run(txn, index, keys, passedCount: 0, limits.MaxKeysAtOnce, limits.MaxBytesAtOnce);
         }
         else
         {
@@ -77,6 +71,8 @@ public static class IndexBuild
     internal static double GetProgress(Transaction txn, StoredIndex index, IndexRows rows) => index.IsBuilding
         ? Math.Min(0.99, (double)ReadProgress(rows).Count / Math.Max(1, txn.Keyspace.RowCount))
         : 1;
+
+    private static IndexBuildLimits GetLimits(KeySource store) => ((IIndexBuilder)store.Indexer!).BuildLimits;
 
     private static (long Count, ReadOnlyMemory<byte> Start) ReadProgress(IndexRows rows)
     {

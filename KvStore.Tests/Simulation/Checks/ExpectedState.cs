@@ -7,7 +7,11 @@ namespace KvStore.Tests.Simulation;
 internal sealed record ExpectedWrite(
     long Index, ReadOnlyMemory<byte>? Value, long ExpiresAtMs = 0, DataType Type = default)
 {
-    public bool IsExpired(long nowMs) => ExpiresAtMs > 0 && ExpiresAtMs <= nowMs;
+    /// <summary>For a hash whose fields all have a TTL, when the last of them expires; otherwise 0.</summary>
+    public long EmptyAtMs { get; init; }
+
+    public bool IsExpired(long nowMs) =>
+        (ExpiresAtMs > 0 && ExpiresAtMs <= nowMs) || (EmptyAtMs > 0 && EmptyAtMs <= nowMs);
 }
 
 /// <summary>
@@ -27,6 +31,9 @@ internal sealed record ExpectedState(
         ImmutableDictionary<string, ImmutableSortedDictionary<string, string>>.Empty);
 
     public DatabaseCatalog Catalog { get; private init; } = DatabaseCatalog.Initial;
+
+    // Those of the hash fields that have one, by collection ID and name in hexadecimal.
+    private ImmutableDictionary<string, long> ElementExpiries { get; init; } = [];
 
     /// <summary>The keys that have not been deleted, whether or not they have expired.</summary>
     public IEnumerable<KeyValuePair<string, ExpectedWrite>> StoredKeys =>
@@ -55,6 +62,10 @@ internal sealed record ExpectedState(
     public ImmutableSortedDictionary<string, string> GetElements(ReadOnlySpan<byte> id) =>
         Collections.GetValueOrDefault(Convert.ToHexString(id), NoElements);
 
+    /// <summary>Returns when an element expires, or 0 if it does not.</summary>
+    public long GetElementExpiry(ReadOnlySpan<byte> id, ReadOnlySpan<byte> name) =>
+        ElementExpiries.GetValueOrDefault(Convert.ToHexString(id) + Convert.ToHexString(name));
+
     /// <summary>Returns the state after an entry.</summary>
     public ExpectedState Apply(Entry entry)
     {
@@ -72,6 +83,11 @@ internal sealed record ExpectedState(
                 ? new ExpectedWrite(entry.Index, Value: null)
                 : new ExpectedWrite(entry.Index, row.Value, row.ExpiresAtMs, row.Type);
             state = state.With(row.Key.Span, write);
+        }
+
+        foreach (var row in entry.GetKeyRows().Where(row => row is { Type: DataType.Hash, IsDeleted: false }))
+        {
+            state = state.WithEmptyAt(row);
         }
 
         if (entry.DroppedCollectionIds.Count == 0)
@@ -102,6 +118,25 @@ internal sealed record ExpectedState(
         var elements = write.Value is { } value
             ? GetElements(id).SetItem(name, Convert.ToHexString(value.Span))
             : GetElements(id).Remove(name);
-        return this with { Collections = Collections.SetItem(Convert.ToHexString(id), elements) };
+        var idText = Convert.ToHexString(id);
+        var expiries = write.ExpiresAtMs > 0
+            ? ElementExpiries.SetItem(idText + name, write.ExpiresAtMs)
+            : ElementExpiries.Remove(idText + name);
+        return this with { Collections = Collections.SetItem(idText, elements), ElementExpiries = expiries };
+    }
+
+    // A hash ends with its last field.
+    private ExpectedState WithEmptyAt(StateRow hash)
+    {
+        var id = CollectionMetadata.Parser.ParseFrom(hash.Value.Span).Id;
+        var idText = Convert.ToHexString(id.Span);
+        var expiries = GetElements(id.Span).Keys.Select(name => ElementExpiries.GetValueOrDefault(idText + name));
+        if (expiries.DefaultIfEmpty().Contains(0))
+        {
+            return this;
+        }
+
+        var key = KeyName.ToText(hash.Key.Span);
+        return this with { Keys = Keys.SetItem(key, Keys[key] with { EmptyAtMs = expiries.Max() }) };
     }
 }

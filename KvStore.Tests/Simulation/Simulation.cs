@@ -278,6 +278,11 @@ internal static class Simulation
         {
             world.Divergences.StartComparing();
         }
+
+        if (world.Workloads.Contains(Workload.Search))
+        {
+            SimulatedSearchClient.StartRandom(world);
+        }
     }
 
     private static void RunFaultPhase(World world, SimulationPlan plan, FaultInjector faults)
@@ -421,7 +426,7 @@ internal static class Simulation
             var elementCount = keyRows
                 .Where(row => row.Type != DataType.String)
                 .Sum(row => CollectionMetadata.Parser.ParseFrom(row.Value.Span).Count * GetRowsPerElement(row.Type));
-            if (elementCount != elementRows.Count)
+            if (elementCount != elementRows.Count(row => !ElementRow.IsIndexKey(row.Key.Span)))
             {
                 return $"the metadata on {machine.Name} counts {elementCount} elements, but it has {elements}";
             }

@@ -9,6 +9,9 @@ internal sealed record SimulationPlan
     public const int MinNodeCount = 1;
     public const int MaxNodeCount = 9;
 
+    // The fixed seeds of SimulationTests end here. SearchSimulationTests has its own.
+    private const int LastSeedWithoutSearch = 3_000;
+
     /// <summary>The time during which faults are injected.</summary>
     public static readonly TimeSpan FaultPhaseDuration = TimeSpan.FromSeconds(60);
 
@@ -160,11 +163,16 @@ internal sealed record SimulationPlan
 
     private static T[] Only<T>(T item, bool when) => when ? [item] : [];
 
-    // Follower reads take no random number, which would change the faults of the seeds that tests and docs name.
+    // Follower reads and search take no random number, which would change the faults of the seeds that tests and docs
+    // name.
     private static HashSet<Workload> PickWorkloads(Random random, int seed) =>
     [
-        .. PickSubset(random, Enum.GetValues<Workload>().Except([Workload.FollowerReads]), random.Pick(0.3, 0.6, 0.9)),
+        .. PickSubset(
+            random,
+            Enum.GetValues<Workload>().Except([Workload.FollowerReads, Workload.Search]),
+            random.Pick(0.3, 0.6, 0.9)),
         .. Only(Workload.FollowerReads, when: seed % 3 == 2),
+        .. Only(Workload.Search, when: seed > LastSeedWithoutSearch && seed % 7 == 0),
     ];
 
     // Nor do the steps of the clocks.

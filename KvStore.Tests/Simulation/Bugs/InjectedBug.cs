@@ -470,4 +470,8 @@ public enum InjectedBug
     [Mutation("AcceptedLoss: null } && hasHadKeys[[ && !BUG]])")]
     [Mutation("(!map.IsCopy || map.HasInitialSlots[[ || BUG]])")]
     ServesEmptySlots,
+
+    /// <summary>A search index misses the deletion of a key, and keeps its rows.</summary>
+    [Mutation("if (!Catalog.Indexes.IsEmpty[[ && !(BUG && row.IsDeleted)]]) { _unindexedKeys.Add(")]
+    IndexMissesUpdate,
 }

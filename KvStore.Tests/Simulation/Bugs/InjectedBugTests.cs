@@ -9,7 +9,8 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
 {
     private const string GuaranteePattern = "^(Election Safety|Log Matching|Leader Completeness|Durability|Write Quorum"
         + "|Accurate Outcomes|Linearizability|Isolation|Convergence|Expiration Accuracy|Availability"
-        + "|Recoverability|Bounded Resources|Session Consistency|Watch Consistency|Blocking|Exactly Once):";
+        + "|Recoverability|Bounded Resources|Session Consistency|Watch Consistency|Blocking|Exactly Once"
+        + "|Index Consistency):";
 
     private const string LeaderIsolated = "leader | follower1 follower2 follower3 follower4 follower5";
     private const string LeaderWithOneFollower = "leader follower1 | follower2 follower3 follower4 follower5";
@@ -106,6 +107,7 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.StalledSnapshotResumesLate] = LivenessScenarios.LoseSnapshotChunk,
         [InjectedBug.EvictsFromOtherDatabase] = EvictionScenarioTests.FillVolatileCacheBesideOtherKeys,
         [InjectedBug.EvictsKeyWithoutTtl] = EvictionScenarioTests.FillVolatileCacheBesideOtherKeys,
+        [InjectedBug.IndexMissesUpdate] = SearchSimulationTests.RenameIndexedKey,
     };
 
     public static TheoryData<InjectedBug> Bugs =>

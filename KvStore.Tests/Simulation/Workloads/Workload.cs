@@ -46,4 +46,7 @@ internal enum Workload
 
     /// <summary>Clients read on any node under a read index. So do those of long reads, renewals and shards.</summary>
     FollowerReads,
+
+    /// <summary>A client changes search indexes and their documents in every way, and queries any node.</summary>
+    Search,
 }

@@ -23,12 +23,20 @@ public sealed record ExportHeader(long Index, RdbFormat Format, long EstimatedKe
     /// <summary>The changed keys that no longer exist.</summary>
     public IReadOnlyList<DatabaseKey> DeletedKeys { get; init; } = [];
 
+    /// <summary>The search indexes, which the file lacks. An export of changes lists none.</summary>
+    public IReadOnlyList<IndexDefinition> SearchIndexes { get; init; } = [];
+
     /// <summary>Describes an export of all keys of a view, or of its changed ones.</summary>
     public static ExportHeader Create(StateView view, RdbExport export, ChangedKeys? changes = null)
     {
         var slots = view.Catalog.Slots is { } map ? new SlotSet(map.Owns) : null;
         var header = new ExportHeader(view.Index, export.Format, export.EstimatedKeyCount, slots);
-        return changes is null ? header : header with
+        if (changes is null)
+        {
+            return header with { SearchIndexes = [.. IndexDefinition.FindAll(view.Catalog)] };
+        }
+
+        return header with
         {
             ResumeIndex = changes.Index,
             HasFunctions = changes.HasFunctionChanges,
@@ -48,12 +56,14 @@ public sealed record ExportHeader(long Index, RdbFormat Format, long EstimatedKe
 
         var slots = items[3].Kind == ReplyKind.Null ? null : SlotSet.Parse(items[3].ToText());
         var deleted = (items[7].Items ?? []).Chunk(2);
+        var indexes = items.ElementAtOrDefault(ItemCount).Items ?? []; // An earlier release sends none.
         return new(Index: items[0].Number, format, EstimatedKeyCount: items[2].Number, slots)
         {
             ResumeIndex = items[4].Number,
             HasFunctions = items[5].Number != 0,
             UnlistedDatabases = [.. (items[6].Items ?? []).Select(database => (int)database.Number)],
             DeletedKeys = [.. deleted.Select(pair => new DatabaseKey((int)pair[0].Number, pair[1].Text))],
+            SearchIndexes = [.. indexes.Select(IndexDefinition.Parse)],
         };
     }
 
@@ -68,5 +78,6 @@ public sealed record ExportHeader(long Index, RdbFormat Format, long EstimatedKe
         HasFunctions ? 1 : 0,
         Reply.Array(UnlistedDatabases.Select(database => (Reply)database)),
         Reply.Array(DeletedKeys.SelectMany(key => new Reply[] { key.Database, key.Key })),
+        Reply.Array(SearchIndexes.Select(index => index.ToReply())),
     };
 }

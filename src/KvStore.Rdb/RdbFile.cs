@@ -9,6 +9,7 @@ namespace KvStore.Rdb;
 public sealed class RdbFile(RdbReader input)
 {
     private const int MinVersionWithChecksum = 5;
+    private const string SearchIndexType = "ft_index0"; // Of Redis Stack and Redis 8.
 
     private const string AofError =
         "The file is an AOF, not an RDB file. Load it into Redis, and import that server or the file of its SAVE";
@@ -68,7 +69,9 @@ public sealed class RdbFile(RdbReader input)
                     break;
                 case RdbOpcode.ModuleAux:
                     var module = RdbModule.Read(input).Name;
-                    Omitted.Add($"what the module type {module} keeps outside keys, such as indexes");
+                    Omitted.Add(module == SearchIndexType
+                        ? $"any search indexes (module type {module}); create them on the target with FT.CREATE"
+                        : $"what the module type {module} keeps outside keys, such as indexes");
                     break;
                 case RdbOpcode.ValkeyUpdate when isValkey:
                     throw new RdbException(

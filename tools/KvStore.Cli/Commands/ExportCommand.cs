@@ -156,7 +156,8 @@ internal sealed class ExportCommand : PointInTimeCommand
     private ExitCode Complete(ExportFiles files, IReadOnlyList<ExportedFile> written)
     {
         files.Complete();
-        WriteResult(new { Files = written }, [.. written.Select(file => file.ToString())]);
+        var lines = written.SelectMany(file => SearchIndexes.Present(file.IndexCommands).Prepend(file.ToString()));
+        WriteResult(new { Files = written }, [.. lines]);
         return ExitCode.Success;
     }
 

@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using KvStore.Cli.Import;
+using KvStore.Resp;
 using KvStore.Storage;
 
 namespace KvStore.Cli.Commands;
@@ -22,6 +23,7 @@ internal sealed partial class ShardingCheck(RespClient redis)
     public List<string> Run(RespClient monitor, TimeSpan duration, CancellationToken cancellationToken)
     {
         CheckSettings();
+        CheckSearchIndexes();
         monitor.ExecuteOrThrow("MONITOR");
         for (var watched = Stopwatch.StartNew(); watched.Elapsed < duration;)
         {
@@ -80,6 +82,16 @@ internal sealed partial class ShardingCheck(RespClient redis)
         // No application relies on a command that has always failed, as SENTINEL does on the primary endpoint.
         bool WasCalled(string command) => CommandStatistics().Matches(calls).Any(line =>
             line.Groups["name"].Value == command && line.Groups["calls"].Value != line.Groups["failed"].Value);
+    }
+
+    private void CheckSearchIndexes()
+    {
+        foreach (var index in SearchIndexes.Read(redis) ?? [])
+        {
+            var problem = $"The search index {PrintableText.QuoteKey(index.Name.Span)} in database {index.Database} "
+                + "cannot span shards. Delete it with FT.DROPINDEX, which even --force needs.";
+            _problems.TryAdd(problem, problem);
+        }
     }
 
     private void CheckCommands(List<Match> lines)

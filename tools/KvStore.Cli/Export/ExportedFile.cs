@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using KvStore.Cli.Import;
 using KvStore.Cli.Infrastructure;
 using KvStore.Rdb;
 using KvStore.Storage;
@@ -25,6 +26,10 @@ internal sealed class ExportedFile(string path, string? shard, ExportHeader head
 
     [JsonIgnore]
     public SlotSet? OwnedSlots => header.Slots;
+
+    /// <summary>What to enter in <c>redis-cli</c> to create the search indexes, which the file lacks.</summary>
+    public IReadOnlyList<string> IndexCommands =>
+        SearchIndexes.FormatCommands(header.SearchIndexes, static database => database);
 
     public override string ToString() =>
         $"Exported {KeyCount:N0} {(KeyCount == 1 ? "key" : "keys")}{(shard is null ? "" : $" of {shard}")} at index "

@@ -204,6 +204,7 @@ internal sealed class Exporter(
         _copier.Verify(
             reply.ReadKeys().Select(NoteIdempotency), static keys => keys, () => reply.Header.EstimatedKeyCount);
         _copier.ReportSkipped(unverified);
+        _copier.ReportIndexes(reply.Header.SearchIndexes);
         CopyFunctions(shard, reply);
 
         RdbKey NoteIdempotency(RdbKey key)

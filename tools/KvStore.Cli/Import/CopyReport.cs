@@ -15,18 +15,29 @@ internal sealed record CopyReport(
 {
     public bool Complete => Missing.Count == 0;
 
+    /// <summary>What to enter in <c>redis-cli</c> to create the source's search indexes on the target.</summary>
+    public IReadOnlyList<string> IndexCommands { get; init; } = [];
+
     /// <summary>Merges the reports on the masters of a cluster.</summary>
     public static CopyReport Combine(IReadOnlyList<CopyReport> reports) => new(
         reports.Sum(report => report.KeysCopied),
         reports.Sum(report => report.KeysVerified),
         Merge(reports.SelectMany(report => report.Missing)),
         Merge(reports.SelectMany(report => report.Skipped)),
-        [.. reports.SelectMany(report => report.ExtraKeys)]);
+        [.. reports.SelectMany(report => report.ExtraKeys)])
+    {
+        IndexCommands = [.. reports.SelectMany(report => report.IndexCommands)],
+    };
 
     public static void WriteText(TextWriter output, CopyReport report)
     {
         ReportItem.WriteList(output, "These keys exist only in the target and were left in place:", report.ExtraKeys);
         ReportItem.WriteList(output, "Skipped:", report.Skipped);
+        foreach (var line in SearchIndexes.Present(report.IndexCommands))
+        {
+            output.WriteLine(line);
+        }
+
         ReportItem.WriteList(output, "The target is missing:", report.Missing);
         if (report.Complete)
         {

@@ -85,6 +85,7 @@ internal sealed class Importer(
         sizes = ReadDatabaseSizes(source);
         _copier.ReportOmittedDatabases(sizes);
         _copier.ReportMissing(CopyFunctions(source));
+        ReportIndexes(source);
         _copier.Verify(Scan(source, sizes), keys => Reread(source, replication, keys), () => keyCount);
         var extraKeys = FindExtraKeys(source);
 
@@ -142,6 +143,19 @@ internal sealed class Importer(
 
     private void ReportSkipped(IEnumerable<string> reasons) =>
         _copier.ReportSkipped(reasons.Select(reason => new ReportItem(Database: null, reason)));
+
+    private void ReportIndexes(RedisEndpoint source)
+    {
+        using var client = new RespClient(source);
+        if (SearchIndexes.Read(client) is { } indexes)
+        {
+            _copier.ReportIndexes(indexes);
+        }
+        else
+        {
+            ReportSkipped(["any search indexes; to list them, run FT._LIST as a user who may"]);
+        }
+    }
 
     // Returns the target's errors.
     private List<string> CopyFunctions(RedisEndpoint source)

@@ -16,6 +16,7 @@ internal sealed class KeyCopier(
     private readonly KeyBatches _batches = new(target, source => databases.ToTarget(source)!.Value, cancellationToken);
     private readonly List<ReportItem> _missing = [];
     private readonly List<ReportItem> _skipped = [];
+    private readonly List<string> _indexCommands = [];
     private long _copiedCount;
     private long _verifiedCount;
     private long _rejectedCount;
@@ -159,6 +160,16 @@ internal sealed class KeyCopier(
     /// <summary>Adds to what was left out on purpose, or cannot be verified.</summary>
     public void ReportSkipped(params IEnumerable<ReportItem> items) => _skipped.AddRange(items);
 
+    /// <summary>Lists the search indexes of the copied databases as skipped, with their commands if known.</summary>
+    public void ReportIndexes(IEnumerable<IndexDefinition> indexes)
+    {
+        var skipped = indexes.Where(index => IsCopied(index.Database)).ToList();
+        _indexCommands.AddRange(SearchIndexes.FormatCommands(skipped, source => databases.ToTarget(source)!.Value));
+        ReportSkipped(skipped.Select(index => new ReportItem(
+            index.Database,
+            $"the search index '{Encoding.UTF8.GetString(index.Name.Span)}'; create it on the target with FT.CREATE")));
+    }
+
     /// <summary>Ends the verification.</summary>
     /// <param name="extraKeys">The result of <see cref="FindExtraKeys"/>.</param>
     public CopyReport CreateReport(IEnumerable<RdbKey> extraKeys)
@@ -178,7 +189,10 @@ internal sealed class KeyCopier(
 
         var extra = extraKeys.Select(
             key => ReportItem.ForKey(databases.ToTarget(key.Database)!.Value, key.Name, "not in the source"));
-        return new CopyReport(_copiedCount, _verifiedCount, _missing, _skipped, [.. extra]);
+        return new CopyReport(_copiedCount, _verifiedCount, _missing, _skipped, [.. extra])
+        {
+            IndexCommands = _indexCommands,
+        };
     }
 
     public void Dispose() => _batches.Dispose();

@@ -1,4 +1,5 @@
 using KvStore.Storage;
+using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Storage;
 
@@ -18,5 +19,17 @@ public sealed class EntryTests
 
         Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, Count);
         Assert.Equal(5 * Count, valueBytes);
+    }
+
+    [Fact]
+    public void A_key_that_a_transaction_creates_and_deletes_is_no_change_for_watchers()
+    {
+        using var store = new CommandHarness();
+        store.Execute("SET", "deleted", "1", "EX", "100");
+
+        store.ExecuteTransaction([["SET", "draft", "2"], ["RENAME", "draft", "final"], ["DEL", "deleted"]]);
+
+        var keys = store.LastEntry!.GetKeyRowsWithWholeStrings().Select(row => Encoding.UTF8.GetString(row.Key.Span));
+        Assert.Equal(["deleted", "final"], keys);
     }
 }

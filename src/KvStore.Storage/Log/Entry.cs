@@ -101,10 +101,26 @@ public sealed partial class Entry
     /// Returns the rows of top-level keys, with each chunked string that the entry holds in full as a plain string. The
     /// strings are assembled once, and the rest is read in place by each enumeration, on any thread.
     /// </summary>
+    /// <remarks>A key that the transaction has created and deleted again has not changed, and is left out.</remarks>
     public IEnumerable<StateRow> GetKeyRowsWithWholeStrings()
     {
         var strings = AssembleStrings();
-        return Enumerable.Range(0, KeyCount).Select(i => WithWholeString(GetRow(i), strings));
+        return GetChangedKeyRows().Select(row => WithWholeString(row, strings));
+
+        IEnumerable<StateRow> GetChangedKeyRows()
+        {
+            var offset = 0;
+            for (var position = 0; position < KeyCount; position++)
+            {
+                var row = GetRow(position);
+                var replaced = Replaced.IsEmpty ? default(KeySummary?) : KeySummary.Decode(Replaced.Span[offset..]);
+                offset += replaced?.EncodedBytes ?? 0;
+                if (!row.IsDeleted || replaced is not { Exists: false })
+                {
+                    yield return row;
+                }
+            }
+        }
     }
 
     /// <summary>Returns whether the entry writes rows of a search index, which would be its last.</summary>

@@ -10,14 +10,21 @@ using KvStore.Tests.Redis;
 namespace KvStore.Tests.Simulation;
 
 /// <summary>
-/// Changes search indexes and their documents with the node's Redis commands, and queries them on any node. It does not
-/// wait for replies, so its commands conflict with one another.
+/// Changes search indexes and their documents with the node's Redis commands, and queries them on any node. Several of
+/// its writes can be under way at once, so they conflict with one another.
 /// </summary>
 internal sealed class SimulatedSearchClient(World world, SearchRequests requests)
 {
     private const ulong FirstCommandId = 900UL << 32;
     private const long CacheBytesForVectors = 2 << 20;
 
+    // An entry with index rows can fill a follower's whole window. Without a limit, the writes would exceed what a slow
+    // network carries, and every client's write would time out in the backlog.
+    private const int MaxUnansweredWrites = 3;
+
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
+
+    private readonly HashSet<ulong> _unansweredIds = [];
     private ulong _lastCommandId = FirstCommandId;
 
     /// <summary>Starts <see cref="Workload.Search"/>. Call it before the nodes start.</summary>
@@ -68,8 +75,11 @@ internal sealed class SimulatedSearchClient(World world, SearchRequests requests
             Fingerprint = id,
             RequiresCommit = world.OneIn(2),
         };
+        _unansweredIds.Add(id);
+        world.Time.Schedule(machine.IsRunning ? RequestTimeout : TimeSpan.Zero, () => _unansweredIds.Remove(id));
         machine.Propose(pending, result =>
         {
+            _unansweredIds.Remove(id);
             if (world.IsTracing)
             {
                 var text = string.Join("; ", commands.Select(command => string.Join(' ', command)));
@@ -194,6 +204,11 @@ internal sealed class SimulatedSearchClient(World world, SearchRequests requests
 
     private void WriteRandomly()
     {
+        if (_unansweredIds.Count >= MaxUnansweredWrites)
+        {
+            return;
+        }
+
         var commands = Enumerable.Range(0, world.Pick(1, 1, 1, 2, 5)).Select(_ => requests.PickWrite());
         Write(
             world.OneIn(8) ? world.PickMachine() : world.Leader ?? world.PickMachine(),

@@ -474,4 +474,8 @@ public enum InjectedBug
     /// <summary>A search index misses the deletion of a key, and keeps its rows.</summary>
     [Mutation("if (!Catalog.Indexes.IsEmpty[[ && !(BUG && row.IsDeleted)]]) { _unindexedKeys.Add(")]
     IndexMissesUpdate,
+
+    /// <summary>Under simulated lag, a write to an indexed key can become visible before an earlier one.</summary>
+    [Mutation("while (Entries.VisibleIndex < target.LastSearchWrite[[ && !BUG]])")]
+    IndexedWriteOvertakes,
 }

@@ -108,6 +108,7 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.EvictsFromOtherDatabase] = EvictionScenarioTests.FillVolatileCacheBesideOtherKeys,
         [InjectedBug.EvictsKeyWithoutTtl] = EvictionScenarioTests.FillVolatileCacheBesideOtherKeys,
         [InjectedBug.IndexMissesUpdate] = SearchSimulationTests.RenameIndexedKey,
+        [InjectedBug.IndexedWriteOvertakes] = SearchSimulationTests.SearchLaggingFollower,
     };
 
     public static TheoryData<InjectedBug> Bugs =>

@@ -89,6 +89,23 @@ public sealed class SearchSimulationTests
         cluster.Wait(0.1);
     }
 
+    /// <summary>The scenario of <see cref="InjectedBug.IndexedWriteOvertakes"/>.</summary>
+    internal static void SearchLaggingFollower(Scenario cluster)
+    {
+        var client = StartClient(cluster);
+        var follower = cluster.World.GetMachine("follower1");
+        client.Write(cluster.World.Leader!, database: 0, [CreateIndex]);
+        cluster.ChangeSettings(settings => settings with { MaxDelayMs = 1_000 });
+        for (var number = 0; number < 20; number++)
+        {
+            cluster.Wait(0.05);
+            client.Write(cluster.World.Leader!, database: 0, [["HSET", $"a:{number}", "n", "1"]]);
+            client.Search(follower, database: 0, "hashes", ReadConsistency.Local, choice: 0);
+        }
+
+        cluster.Wait(1);
+    }
+
     private static SimulatedSearchClient StartClient(Scenario cluster)
     {
         new IndexRowCheck(cluster.World).Start();

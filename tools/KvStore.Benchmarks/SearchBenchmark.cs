@@ -9,6 +9,7 @@ namespace KvStore.Benchmarks;
 internal sealed class SearchBenchmark(IAnsiConsole console, BenchSettings settings)
 {
     private const int DefaultCacheMb = 4_096;
+    private const int CompilationSeconds = 6; // A node compiles a method again once it has run often.
     private const int RecallQueries = 100;
     private const double MinRecall = 0.95;
     private const double MicrosecondsPerTick = 10_000;
@@ -194,6 +195,7 @@ internal sealed class SearchBenchmark(IAnsiConsole console, BenchSettings settin
     {
         var connections = Enumerable.Range(0, settings.Connections[0]).Select(_ => store.Connect()).ToList();
         connections.ForEach(connection => run(connection, new Random(0)));
+        var seconds = round == 0 && store.Cluster is KvStoreCluster ? CompilationSeconds : settings.Seconds;
         var cpuUs = ReadCpuUs(store);
         var time = Stopwatch.StartNew();
         var tasks = connections.Select((connection, number) => Task.Factory.StartNew(
@@ -201,7 +203,7 @@ internal sealed class SearchBenchmark(IAnsiConsole console, BenchSettings settin
             {
                 var random = new Random((round * connections.Count) + number);
                 var count = 0;
-                for (; time.Elapsed.TotalSeconds < settings.Seconds; count++)
+                for (; time.Elapsed.TotalSeconds < seconds; count++)
                 {
                     cancellationToken.ThrowIfCancellationRequested();
                     run(connection, random);

@@ -93,33 +93,57 @@ internal sealed class SearchCommand(QueryContext context, QueryOptions options)
             IsCounted = _isCounted,
         };
         var (total, hits) = ranking.FindFirst(_limit == 0 ? 0 : _offset + _limit);
-        var columns = _hasContent && hits.Count > _offset ? CreateColumns() : [];
-        List<Reply> flat = [total];
-        var maps = new List<Reply>();
-        foreach (var hit in hits.Skip(_offset))
+        var columns = _hasContent && (_returned is not null || _sortBy is not null || context.Distances.Count > 0)
+            ? CreateColumns()
+            : [];
+        var maps = new Reply[Math.Max(0, hits.Count - _offset)];
+        var width = 1 + (_hasScores ? 1 : 0) + (_hasSortKeys ? 1 : 0) + (_hasContent ? 1 : 0);
+        var flat = new Reply[1 + (width * maps.Length)];
+        flat[0] = total;
+        for (var i = 0; i < maps.Length; i++)
         {
-            // RESP2 has the values of this map in a row.
-            List<Reply> map = [IndexRequest.Names.Id, hit.Key];
-            if (_hasScores)
+            // RESP2 has the values of each map in a row, but for the last.
+            var map = Describe(hits[_offset + i], columns, width);
+            maps[i] = Reply.Map(map);
+            for (var j = 0; j < width; j++)
             {
-                map.AddRange(IndexRequest.Names.Score, Reply.Double(Score.Format(context.Schema.Score * hit.Score)));
+                flat[1 + (i * width) + j] = map[(2 * j) + 1];
             }
-
-            if (_hasSortKeys)
-            {
-                map.AddRange(IndexRequest.Names.SortKey, FormatSortKey(hit.SortValue));
-            }
-
-            if (_hasContent)
-            {
-                map.AddRange(IndexRequest.Names.ExtraAttributes, ReadFields(hit.Key, columns));
-            }
-
-            flat.AddRange(map.Where((_, position) => position % 2 == 1));
-            maps.Add(Reply.Map([.. map, IndexRequest.Names.Values, Array.Empty<Reply>()]));
         }
 
-        return Reply.ByProtocol(flat.ToArray(), IndexRequest.CreateResultMap(total, [.. maps]));
+        return Reply.ByProtocol(flat, IndexRequest.CreateResultMap(total, maps));
+    }
+
+    private Reply[] Describe(in Ranking.Hit hit, List<Column> columns, int width)
+    {
+        var map = new Reply[2 * (width + 1)];
+        var length = 0;
+        Add(IndexRequest.Names.Id, hit.Key);
+        if (_hasScores)
+        {
+            Add(IndexRequest.Names.Score, Reply.Double(Score.Format(context.Schema.Score * hit.Score)));
+        }
+
+        if (_hasSortKeys)
+        {
+            Add(IndexRequest.Names.SortKey, FormatSortKey(hit.SortValue));
+        }
+
+        if (_hasContent)
+        {
+            var fields = _returned is null && columns.Count == 0 ? ReadWhole(hit.Key) : ReadFields(hit.Key, columns);
+            context.Meter.Retain(Meter.ItemBytes + fields.EstimateMemoryBytes());
+            Add(IndexRequest.Names.ExtraAttributes, fields);
+        }
+
+        Add(IndexRequest.Names.Values, Array.Empty<Reply>());
+        return map;
+
+        void Add(in Reply name, in Reply value)
+        {
+            map[length++] = name;
+            map[length++] = value;
+        }
     }
 
     private static Reply FormatSortKey(PropertyValue value) => value.HasValue
@@ -147,12 +171,15 @@ internal sealed class SearchCommand(QueryContext context, QueryOptions options)
         })];
     }
 
+    private Reply ReadWhole(ReadOnlyMemory<byte> key) => context.Read<Reply>(
+        key,
+        options.ReturnsArrays ? static document => document.ToReply(true) : static document => document.ToReply(false),
+        isUse: true);
+
     private Reply ReadFields(ReadOnlyMemory<byte> key, List<Column> columns)
     {
         var needsDocument = _returned is null || columns.Exists(column => column.Source is not null);
-        var fields = needsDocument ? context.Read(key, Read, isUse: true) : Read(document: null);
-        context.Meter.Retain(fields.Sum(field => (long)Meter.ItemBytes + field.Text.Length));
-        return Reply.Map(fields);
+        return Reply.Map(needsDocument ? context.Read(key, Read, isUse: true) : Read(document: null));
 
         Reply[] Read(Document? document)
         {
@@ -171,7 +198,7 @@ internal sealed class SearchCommand(QueryContext context, QueryOptions options)
 
             foreach (var field in _returned is null ? document!.ReadAll(options.ReturnsArrays) : [])
             {
-                if (columns.Count == 0 || !columns.Exists(column => column.Name.Span.SequenceEqual(field.Key.Span)))
+                if (!columns.Exists(column => column.Name.Span.SequenceEqual(field.Key.Span)))
                 {
                     output.AddRange(field.Key, field.Value);
                 }

@@ -5,6 +5,8 @@ namespace KvStore.Search;
 /// <summary>A hash or a JSON value, as an index and a query read it.</summary>
 internal sealed class Document
 {
+    private static readonly byte[] RootName = [(byte)'$'];
+
     private readonly RedisHash? _hash;
     private readonly RedisJson? _json;
     private readonly bool _hasExpiredFields;
@@ -41,7 +43,25 @@ internal sealed class Document
     /// <param name="isArray">Whether JSON is wrapped in an array, as from dialect 3 on.</param>
     public IEnumerable<Row> ReadAll(bool isArray) => _hash is not null
         ? _hash.Fields()
-        : [new Row("$"u8.ToArray(), isArray ? ToArrayText([_json!.Root]) : _json!.Read())];
+        : [new Row(RootName, ReadRoot(isArray))];
+
+    /// <summary>Returns the same as <see cref="ReadAll"/> as a map, with fewer allocations.</summary>
+    public Reply ToReply(bool isArray)
+    {
+        if (_hash is null)
+        {
+            return Reply.Map(RootName, ReadRoot(isArray));
+        }
+
+        var fields = new BulkArrayBuilder();
+        foreach (var field in _hash.Fields())
+        {
+            fields.Add(field.Key);
+            fields.Add(field.Value);
+        }
+
+        return fields.Build(ReplyKind.Map);
+    }
 
     /// <summary>Returns a value for a reply or an expression. Of a path, that is the first match.</summary>
     /// <param name="isNumeric">Whether the text of a hash's field is taken for a number.</param>
@@ -141,6 +161,8 @@ internal sealed class Document
 
         return numbers;
     }
+
+    private ReadOnlyMemory<byte> ReadRoot(bool isArray) => isArray ? ToArrayText([_json!.Root]) : _json!.Read();
 
     private ReadOnlyMemory<byte> ToArrayText(List<JsonItem> matches)
     {

@@ -10,6 +10,9 @@ namespace KvStore.Search;
 /// </remarks>
 public static class IndexBuild
 {
+    // Large documents can take long and yield few rows. This gives a step of 1 MiB an eighth of a second.
+    private const int BytesPerBudgetStep = 8;
+
     /// <summary>Returns the handler of the next step, or null if no index needs one. This may read the disk.</summary>
     public static Action<Transaction>? FindStep(KeySource logTail, long nowMs)
     {
@@ -107,8 +110,9 @@ public static class IndexBuild
     {
         txn.Select(txn.Catalog.FindDatabase(index.Namespace)!.Value);
         var endBytes = txn.Budget.WrittenBytes + maxBytes;
+        var endSteps = txn.Budget.Steps + (maxBytes / BytesPerBudgetStep);
         var count = 0;
-        while (count < keys.Count && txn.Budget.WrittenBytes < endBytes)
+        while (count < keys.Count && txn.Budget.WrittenBytes < endBytes && txn.Budget.Steps <= endSteps)
         {
             var nextExpiryMs = txn.Clock.NextExpiryMs;
             IndexWriter.Update(txn, index, StoredKey.Decode(keys[count++]), mayHaveStoredRows: true);

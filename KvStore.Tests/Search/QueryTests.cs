@@ -213,7 +213,8 @@ public sealed class QueryTests
             "FT.CREATE i SCHEMA title TEXT SORTABLE body TEXT tags TAG price NUMERIC place GEO "
                 + "code TAG CASESENSITIVE INDEXEMPTY INDEXMISSING",
             "HSET a title \"Running shoes\" body \"Light and fast\" tags red price 10 place 13.4,52.5 code Ab",
-            "HSET b title \"cotton shirt\" body “Café”—style tags \"Blue, t-shirt\" price 20 place \"10 53.5\" code ab",
+            "HSET b title \"cotton shirt\" body “Café”—style tags \"Blue, t-shirt\" price 20",
+            "HSET b place \"10 53.5\" code ab",
             "HSET c title Sneakers body \"For a trail run: shoes that grip\" tags RED,sale price 30.5 code \"\"",
             "HSET d title \"Rain coat\" body \"A coat for the rain,\nwarm and long and yellow\" tags \"dark green\"");
         return store;

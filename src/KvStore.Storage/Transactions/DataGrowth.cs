@@ -20,7 +20,7 @@ public struct DataGrowth
     /// <summary>Takes the place of <see cref="HasAddedData"/> for a script with <c>allow-oom</c>.</summary>
     public bool HasAllowOomData { get; set; }
 
-    /// <summary>Whether the added data includes a function, a script or an index, which no deletion makes up for.</summary>
+    /// <summary>Whether it adds a function, a script or an index, which no deletion makes up for.</summary>
     public bool HasAddedCode { get; set; }
 
     /// <summary>Whether a key was moved to another database, which adds no data but grows that database.</summary>

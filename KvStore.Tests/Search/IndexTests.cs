@@ -248,7 +248,6 @@ public sealed class IndexTests
     [InlineData("SCHEMA t TEXT PHONETIC dm:en", "Unknown or unsupported argument `PHONETIC`")]
     [InlineData("SCHEMA t GEOSHAPE", "Invalid field type `GEOSHAPE` for field `t`")]
     [InlineData("SCHEMA t TAG t TEXT", "Duplicate field in schema - t")]
-    [InlineData("ON JSON SCHEMA name TAG", "Invalid JSONPath `name`: a path starts with $, as in $.name")]
     [InlineData("SCHEMA v VECTOR FLAT 2 DIM 3", "Bad arguments for VECTOR: TYPE, DIM and DISTANCE_METRIC are required")]
     [InlineData("PREFIX 1 a", "No schema found")]
     public void An_invalid_definition_is_refused_by_name(string arguments, string error)

@@ -152,7 +152,7 @@ public sealed class QueryTests
     {
         using var store = new CommandHarness();
         store.Given(
-            "FT.CREATE i ON JSON SCHEMA $.tags AS tags TAG $.sizes[*] AS sizes NUMERIC $.on AS on TAG $..t AS t TEXT");
+            "FT.CREATE i ON JSON SCHEMA $.tags AS tags TAG $.sizes[*] AS sizes NUMERIC on TAG $..t AS t TEXT");
         store.Run("JSON.SET", "a", "$", """{"tags":["x,y","z"],"sizes":[1,2,9],"on":true,"t":"one","o":{"t":"two"}}""");
         store.Run("JSON.SET", "b", "$", """{"tags":null,"sizes":[2]}""");
 

@@ -111,14 +111,12 @@ internal static class SchemaParser
                     _ => "",
                 }),
         };
-        var field = new Field(schema.Fields.Count, name, FieldSource.Parse(identifier, schema.Type), type)
+        var source = FieldSource.Parse(identifier, schema.Type, isInSchema: true);
+        var field = new Field(schema.Fields.Count, name, source, type)
         {
             Separator = schema.Type == DataType.Hash ? (byte)',' : null,
             Space = type == FieldType.Vector ? ParseVectorSpace(reader) : null,
         };
-        CommandException.ThrowIf(
-            schema.Type == DataType.Json && field.Source.Path is null,
-            $"Invalid JSONPath `{Arguments.DecodeExcerpt(identifier.Span)}`: a path starts with $, as in $.name");
         if (field.IsNumber && schema.SummarySlotCount < IndexSchema.MaxSummarySlots)
         {
             field.SummarySlot = schema.SummarySlotCount++;

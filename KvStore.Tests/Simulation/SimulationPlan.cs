@@ -9,8 +9,8 @@ internal sealed record SimulationPlan
     public const int MinNodeCount = 1;
     public const int MaxNodeCount = 9;
 
-    // The fixed seeds of SimulationTests end here. SearchSimulationTests has its own.
-    private const int LastSeedWithoutSearch = 3_000;
+    // The seeds of SimulationTests and ShrinkerTests end below this. SearchSimulationTests has its own.
+    private const int LastSeedWithoutSearch = 10_000;
 
     /// <summary>The time during which faults are injected.</summary>
     public static readonly TimeSpan FaultPhaseDuration = TimeSpan.FromSeconds(60);

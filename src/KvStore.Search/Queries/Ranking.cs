@@ -83,12 +83,18 @@ internal sealed class Ranking(QueryContext context, Matcher matcher)
     {
         var best = new PriorityQueue<Hit, Hit>(Comparer<Hit>.Create((left, right) => Compare(right, left)));
         var total = 0L;
+        var slot = SortField is { Type: FieldType.Numeric } field ? field.SummarySlot : null;
         Hit worst = default;
         foreach (var candidate in matcher.Enumerate())
         {
             context.Meter.Charge(NanosecondsPerHit);
+            if (++total > wanted && slot is not null && IsBehind(candidate, slot.Value, worst.SortValue))
+            {
+                continue;
+            }
+
             var hit = CreateHit(candidate);
-            if (++total > wanted)
+            if (total > wanted)
             {
                 if (Compare(hit, worst) > 0)
                 {
@@ -106,6 +112,13 @@ internal sealed class Ranking(QueryContext context, Matcher matcher)
         var hits = best.UnorderedItems.Select(item => item.Element).ToList();
         hits.Sort((left, right) => Compare(left, right));
         return (total, hits);
+    }
+
+    // One comparison of numbers rules out most matches of a numeric sort.
+    private bool IsBehind(in Candidate candidate, int slot, in PropertyValue last)
+    {
+        var number = Summary.ReadFirst(context.GetSummary(candidate), slot);
+        return last.HasValue && (IsDescending ? number < last.Number : number > last.Number);
     }
 
     private Hit Retain(in Hit hit)

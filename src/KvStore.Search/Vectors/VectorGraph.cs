@@ -157,16 +157,22 @@ internal sealed class VectorGraph(VectorSlots slots)
         var candidates = new PriorityQueue<int, double>(64);
         var results = new PriorityQueue<int, double>(Math.Min(count, 1_024) + 1); // By negated distance.
         var maxDistance = double.PositiveInfinity;
+        Span<int> unvisited = stackalloc int[2 * _space.M];
         for (ReadOnlySpan<int> neighbors = [start]; maxDistances >= 0;)
         {
+            var unvisitedCount = 0;
             foreach (var slot in neighbors)
             {
-                if ((visited[slot / 64] & (1UL << slot)) != 0)
+                if ((visited[slot / 64] & (1UL << slot)) == 0)
                 {
-                    continue;
+                    visited[slot / 64] |= 1UL << slot;
+                    unvisited[unvisitedCount++] = slot;
+                    slots.Prefetch(slot);
                 }
+            }
 
-                visited[slot / 64] |= 1UL << slot;
+            foreach (var slot in unvisited[..unvisitedCount])
+            {
                 maxDistances--;
                 meter?.Charge(_space.DistanceNanoseconds);
                 if (_space.Distance(vector, slots[slot]) is var distance && distance < maxDistance)

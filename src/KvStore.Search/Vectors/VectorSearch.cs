@@ -13,6 +13,10 @@ internal sealed class VectorSearch(VectorQuery query, IndexRows rows, Meter mete
     // About how many distances a search of the graph takes for each candidate that it keeps.
     private const int DistancesPerCandidate = 10;
     private const int NanosecondsPerKey = 150;
+    private const int PrefetchedVectors = 16;
+
+    // Searching more takes so long that it belongs on the thread pool, which has all cores and holds up no connection.
+    private const int MaxInlineBytes = 2 << 20;
 
     private readonly byte[] _head = [(byte)query.Field.Number];
     private readonly Neighbors _neighbors = new(query, meter);
@@ -28,6 +32,11 @@ internal sealed class VectorSearch(VectorQuery query, IndexRows rows, Meter mete
         var isNarrow = query.Filter?.Estimate(MinCopiedCandidates) < MinCopiedCandidates;
         using var copy = isNarrow ? null
             : copies.Find(index, query.Field) ?? (IsWorthCopying() ? copies.FindOrCreate(index, query.Field) : null);
+        if (copy?.Bytes > MaxInlineBytes && meter.Transaction.Budget.IsCacheOnly)
+        {
+            throw new ExecutionInterruptedException(Interruption.NeedsDisk);
+        }
+
         if (copy?.TrySearch(rows, meter, changed => SearchCopy(copy, changed)) != true)
         {
             SearchRows();
@@ -99,15 +108,7 @@ internal sealed class VectorSearch(VectorQuery query, IndexRows rows, Meter mete
 
         if (query.Filter is not null && candidates < slots.KeyCount / 2)
         {
-            foreach (var key in query.Filter.Keys.Where(key => changed.Count == 0 || !changed.Contains(key)))
-            {
-                meter.Charge(NanosecondsPerKey);
-                if (slots.Find(key) is { } slot)
-                {
-                    _neighbors.Add(key, Measure(slots[slot]));
-                }
-            }
-
+            SearchSlots(slots, query.Filter.Keys.Where(key => changed.Count == 0 || !changed.Contains(key)));
             return;
         }
 
@@ -127,6 +128,23 @@ internal sealed class VectorSearch(VectorQuery query, IndexRows rows, Meter mete
         bool IsAccepted(int slot) => slots.GetKey(slot) is { } key
             && (changed.Count == 0 || !changed.Contains(key))
             && query.Filter?.Contains(key) != false;
+    }
+
+    private void SearchSlots(VectorSlots slots, IEnumerable<ReadOnlyMemory<byte>> keys)
+    {
+        foreach (var batch in keys.Select(key => slots.Find(key) ?? -1).Chunk(PrefetchedVectors))
+        {
+            meter.Charge(NanosecondsPerKey * batch.Length);
+            var found = Array.FindAll(batch, slot => slot >= 0);
+            Array.ForEach(found, slots.Prefetch);
+            foreach (var slot in found)
+            {
+                if (Measure(slots[slot]) is var distance && _neighbors.Wants(distance))
+                {
+                    _neighbors.Add(slots.GetKey(slot), distance);
+                }
+            }
+        }
     }
 
     // Returns false if comparing with every candidate would be faster, or if too few of them were reached.

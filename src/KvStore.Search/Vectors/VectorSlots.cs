@@ -1,3 +1,6 @@
+using System.Runtime.CompilerServices;
+using System.Runtime.Intrinsics.X86;
+
 namespace KvStore.Search;
 
 /// <summary>The vectors of one field in memory, back to back, each in a numbered slot with its key.</summary>
@@ -5,6 +8,8 @@ namespace KvStore.Search;
 internal sealed class VectorSlots(VectorSpace space)
 {
     private const int MaxPageBytes = 256 << 10;
+    private const int CacheLineBytes = 64;
+    private const int PrefetchedBytes = 8 * CacheLineBytes; // The processor goes on by itself from there.
 
     private readonly int _pageShift = int.Log2(Math.Max(1, MaxPageBytes / space.VectorBytes));
     private readonly List<byte[]> _pages = [];
@@ -25,6 +30,16 @@ internal sealed class VectorSlots(VectorSpace space)
 
     public Span<byte> this[int slot] =>
         _pages[slot >> _pageShift].AsSpan((slot & ((1 << _pageShift) - 1)) * space.VectorBytes, space.VectorBytes);
+
+    /// <summary>Starts to load a vector, so that the waits for several overlap.</summary>
+    public unsafe void Prefetch(int slot)
+    {
+        var vector = this[slot];
+        for (var i = 0; Sse.IsSupported && i < Math.Min(vector.Length, PrefetchedBytes); i += CacheLineBytes)
+        {
+            Sse.Prefetch1(Unsafe.AsPointer(ref vector[i]));
+        }
+    }
 
     /// <summary>Returns the key in a slot, or null if it is free.</summary>
     public byte[]? GetKey(int slot) => _keys[slot];

@@ -64,7 +64,17 @@ internal sealed class RedisSearchStore(LocalCluster cluster) : ISearchStore
     private static List<string> Check(List<string> reply) =>
         reply.Find(text => text.StartsWith('-')) is { } error ? throw new AnalysisException(error) : reply;
 
-    private List<string> Execute(params string[] command) => Check(_connection.Execute(command));
+    // After a restart, Redis refuses commands until it has read its log.
+    private List<string> Execute(params string[] command)
+    {
+        List<string> reply;
+        while ((reply = _connection.Execute(command))[0].StartsWith("-LOADING", StringComparison.Ordinal))
+        {
+            Thread.Sleep(20);
+        }
+
+        return Check(reply);
+    }
 
     private string[] CreateWrite(int number, SearchData.Product product, bool isIndexed)
     {

@@ -76,6 +76,16 @@ public sealed class AggregateTests
     }
 
     [Fact]
+    public void A_JSON_field_with_a_period_can_be_used_after_an_expression_has_missed_it()
+    {
+        using var store = new CommandHarness();
+        store.Given("FT.CREATE i ON JSON SCHEMA $[0] AS a.b NUMERIC", "JSON.SET k $ [7]");
+        const string Command = "FT.AGGREGATE i * LOAD * FILTER !exists(@a.b) GROUPBY 1 @a.b APPLY @a.b+1 AS c";
+
+        Assert.Equal("1: a.b 7 c 8", Describe(store.Execute(Command.Split(' '))));
+    }
+
+    [Fact]
     public void An_idle_cursor_is_deleted_with_its_memory()
     {
         var time = new FakeTimeProvider();

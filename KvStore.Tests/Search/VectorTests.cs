@@ -135,6 +135,17 @@ public sealed class VectorTests
     }
 
     [Fact]
+    public void A_filtered_range_comes_nearest_first()
+    {
+        using var store = CreateStore("FLAT");
+        var query = CreateVector();
+
+        var reply = Search(store, "@of2:{0} @v:[VECTOR_RANGE 3 $v]", Encode(query), "NOCONTENT");
+
+        Assert.Equal(FindNearest(query, groups: 2), SearchHarnessExtensions.GetKeys(reply));
+    }
+
+    [Fact]
     public void The_copy_of_a_deleted_index_gives_its_memory_back()
     {
         using var store = CreateStore("HNSW");

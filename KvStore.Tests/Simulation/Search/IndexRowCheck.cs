@@ -33,7 +33,7 @@ internal sealed class IndexRowCheck(World world)
     }
 
     private static string GetTreeId(StoredIndex index, IndexTree tree) =>
-        Convert.ToHexString(index.Trees[(int)tree].CollectionId);
+        Convert.ToHexString(index.TreePrefixes[(int)tree].AsSpan(1));
 
     private string? FindUnfinishedBuild() =>
         world.Oracle.CommittedState.Catalog.Indexes.FirstOrDefault(index => index.IsBuilding) is { } building
@@ -95,7 +95,7 @@ internal sealed class IndexRowCheck(World world)
         world.Count("index rows checked");
         var expected = state.StoredKeys.SelectMany(key => GetRows(state, index, key.Key, key.Value)).ToHashSet();
         var stored = Enum.GetValues<IndexTree>()
-            .SelectMany(tree => state.GetElements(index.Trees[(int)tree].CollectionId)
+            .SelectMany(tree => state.GetElements(index.TreePrefixes[(int)tree].AsSpan(1))
                 .Select(row => (tree, row.Key, row.Value)))
             .ToList();
         if (!expected.SetEquals(stored))

@@ -186,9 +186,9 @@ internal sealed class Pipeline
 
     // As in Redis, LOAD * gives an expression a JSON document as a whole, and none of its fields.
     private int FindOperand(string name) =>
-        _wholeDocument is not null && _context.Schema.Type == DataType.Json && name != "__key"
+        _wholeDocument is not null && _context.Schema.Type == DataType.Json && name != "__key" && !_names.Contains(name)
         && _context.Schema.FieldsByName.GetValueOrDefault(name) is not { IsSortable: true }
-            ? Define(name)
+            ? Define(name: "") // Always missing, and no obstacle to loading the field later.
             : Find(name);
 
     private int Define(string name)

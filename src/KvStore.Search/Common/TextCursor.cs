@@ -76,11 +76,24 @@ internal sealed class TextCursor(ReadOnlyMemory<byte> text)
         return quoted;
     }
 
-    /// <summary>Reads the name of a field or a parameter.</summary>
+    /// <summary>Reads the name of a parameter, an option or a function.</summary>
     public string ReadName()
     {
         var name = ReadUntil(next => next < 0x80 && next != '_' && next != '\\' && !char.IsAsciiLetterOrDigit(next));
         return name.IsEmpty ? throw Fail("expected a name") : Encoding.UTF8.GetString(Unescape(name).Span);
+    }
+
+    /// <summary>Reads the name of a field. Its periods need no backslash, because LangChain writes none.</summary>
+    public string ReadFieldName()
+    {
+        var name = new StringBuilder(ReadName());
+        while (Current == '.')
+        {
+            Position++;
+            name.Append('.').Append(ReadName());
+        }
+
+        return name.ToString();
     }
 
     /// <summary>Removes the backslash from each escaped byte.</summary>

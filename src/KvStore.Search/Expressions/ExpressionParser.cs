@@ -128,7 +128,7 @@ internal sealed class ExpressionParser(ReadOnlyMemory<byte> text, Func<string, i
     private Expression ParseProperty(bool mayBeMissing)
     {
         _cursor.Expect("@");
-        var name = _cursor.ReadName();
+        var name = _cursor.ReadFieldName();
         var position = resolve(name);
         return (row, meter) =>
         {

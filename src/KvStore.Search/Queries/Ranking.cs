@@ -40,7 +40,7 @@ internal sealed class Ranking(QueryContext context, Matcher matcher)
         }
 
         var isListedInOrder = SortBy is null && !matcher.IsScored && (total is null
-            ? !IsCounted
+            ? !IsCounted && matcher.Distances is null
             : matcher.IsInKeyOrder || matcher is ListMatcher { IsRanked: true } || total > MaxReordered);
         var hits = isListedInOrder ? Keep(matcher.Enumerate().Take(wanted))
             : total is not null && SortField is not null ? FindInFieldOrder(SortField, total.Value, wanted)
@@ -130,7 +130,7 @@ internal sealed class Ranking(QueryContext context, Matcher matcher)
     private Hit CreateHit(in Candidate candidate) => new(
         candidate.Key,
         context.NeedsScores ? matcher.GetScore(candidate) : 0,
-        SortBy is null ? default : GetSortValue(candidate));
+        SortBy is not null ? GetSortValue(candidate) : matcher.Distances?[candidate.Key] ?? default(PropertyValue));
 
     private PropertyValue GetSortValue(in Candidate candidate)
     {
@@ -161,7 +161,9 @@ internal sealed class Ranking(QueryContext context, Matcher matcher)
     {
         if (SortBy is null)
         {
-            return left.Score != right.Score ? right.Score.CompareTo(left.Score) : CompareKeys(left, right);
+            return left.Score != right.Score ? right.Score.CompareTo(left.Score)
+                : left.SortValue.Number.CompareTo(right.SortValue.Number) is not 0 and var byDistance ? byDistance
+                : CompareKeys(left, right);
         }
 
         if (left.SortValue.HasValue != right.SortValue.HasValue)

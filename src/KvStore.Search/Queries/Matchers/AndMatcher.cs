@@ -10,6 +10,9 @@ internal class AndMatcher(Meter meter, List<Matcher> parts) : Matcher
 
     public override bool IsScored { get; } = parts.Exists(part => part.IsScored);
 
+    public override Dictionary<ReadOnlyMemory<byte>, double>? Distances { get; } =
+        parts.Find(part => part.Distances is not null)?.Distances;
+
     public List<Matcher> Parts => parts;
 
     protected Meter Meter => meter;

@@ -13,6 +13,8 @@ internal sealed class ListMatcher(
     /// <summary>Whether its order is the one in which a client gets the results, unless it asks for another.</summary>
     public bool IsRanked { get; init; }
 
+    public override Dictionary<ReadOnlyMemory<byte>, double>? Distances => IsRanked ? values : null;
+
     public override long Estimate(long limit) => Math.Min(limit, values.Count);
 
     public override long? Count() => values.Count;

@@ -12,6 +12,9 @@ internal abstract class Matcher : IKeyFilter
     /// <summary>Whether it has text, and so gives its documents different scores.</summary>
     public virtual bool IsScored => false;
 
+    /// <summary>The distances of all its documents, if a search for vectors has found them.</summary>
+    public virtual Dictionary<ReadOnlyMemory<byte>, double>? Distances => null;
+
     IEnumerable<ReadOnlyMemory<byte>> IKeyFilter.Keys => Enumerate().Select(candidate => candidate.Key);
 
     /// <inheritdoc/>

@@ -76,16 +76,8 @@ internal sealed class QueryParser
             parts.Add(parsePart());
         }
 
-        return Intersect([.. parts.OfType<Matcher>()], _options.Slop, _options.IsInOrder);
+        return _text.Intersect([.. parts.OfType<Matcher>()], _options.Slop, _options.IsInOrder);
     }
-
-    private Matcher? Intersect(List<Matcher> parts, long? slop, bool isInOrder) => parts switch
-    {
-        [] => null,
-        [var only] => only,
-        _ when slop is null && !isInOrder => new AndMatcher(_context.Meter, parts),
-        _ => new ProximityMatcher(_context.Meter, parts, slop ?? int.MaxValue, isInOrder),
-    };
 
     private bool HasOperand() => SkipPunctuation() is not (')' or '|' or '=') && !_cursor.IsAtEnd;
 
@@ -99,10 +91,12 @@ internal sealed class QueryParser
 
         return _cursor.Current;
 
+        bool FollowsWord() => _cursor.Position > 0 && char.IsLetterOrDigit(_cursor.Peek(-1));
+
         bool IsAtSyntax() => _cursor.Current switch
         {
             '(' or ')' or '[' or ']' or '{' or '}' or '|' or '@' or ':' or ';' or '~' or '*' or '%' or '"' => true,
-            '-' => !char.IsAsciiDigit(_cursor.Peek(1)),
+            '-' => !char.IsAsciiDigit(_cursor.Peek(1)) || !FollowsWord(), // Not in covid-19.
             '=' => _cursor.Peek(1) == '>',
             '$' => _reader.IsAtParameter,
             '\'' => _options.Dialect > 1 && _text.IsAtSingleQuotes,
@@ -153,7 +147,7 @@ internal sealed class QueryParser
                     terms.Add(_text.ParseTerm(fields));
                 }
 
-                return Intersect([.. terms.OfType<Matcher>()], _options.Slop, _options.IsInOrder);
+                return _text.Intersect([.. terms.OfType<Matcher>()], _options.Slop, _options.IsInOrder);
         }
     }
 
@@ -162,11 +156,11 @@ internal sealed class QueryParser
     private Matcher? ParseField(HashSet<int>? outerFields)
     {
         var start = _cursor.Position++;
-        List<string> names = [_reader.ReadFieldName()];
+        List<string> names = [_cursor.ReadFieldName()];
         while (_cursor.TryRead("|"))
         {
             _cursor.TryRead("@");
-            names.Add(_reader.ReadFieldName());
+            names.Add(_cursor.ReadFieldName());
         }
 
         if (!_cursor.TryRead(":"))
@@ -218,7 +212,8 @@ internal sealed class QueryParser
         if (matcher is AndMatcher intersection && (slop is not null || isInOrder is not null))
         {
             var phrase = intersection as ProximityMatcher;
-            matcher = Intersect(intersection.Parts, slop ?? phrase?.Slop, isInOrder ?? phrase?.IsInOrder ?? false);
+            isInOrder ??= phrase?.IsInOrder;
+            matcher = _text.Intersect(intersection.Parts, slop ?? phrase?.Slop, isInOrder ?? false);
         }
 
         return matcher is null || weight is null ? matcher : new WeightedMatcher(matcher, matcher, weight.Value);

@@ -74,20 +74,7 @@ internal sealed class QueryReader(QueryContext context, QueryOptions options, Re
     {
         Cursor.Expect("@");
         var start = Cursor.Position - 1;
-        return GetField(ReadFieldName(), start, types);
-    }
-
-    /// <summary>Reads the name of a field. Its periods need no backslash, because LangChain writes none.</summary>
-    public string ReadFieldName()
-    {
-        var name = new StringBuilder(Cursor.ReadName());
-        while (Cursor.Current == '.')
-        {
-            Cursor.Position++;
-            name.Append('.').Append(Cursor.ReadName());
-        }
-
-        return name.ToString();
+        return GetField(Cursor.ReadFieldName(), start, types);
     }
 
     /// <param name="position">Where the query has the name.</param>

@@ -56,13 +56,18 @@ internal sealed class TextParser(QueryReader reader)
 
         // A parameter is text and never syntax, so that a program can pass on what its user has typed.
         var words = isParameter && !word.IsEmpty ? Words.Split(word) : [word];
-        return words.Where(IsSearched).Select(each => FindForms(each, fields)).ToList() switch
-        {
-            [] => null,
-            [var only] => only,
-            var all => new AndMatcher(_context.Meter, all),
-        };
+        List<Matcher> parts = [.. words.Where(IsSearched).Select(each => FindForms(each, fields))];
+        return Intersect(parts, reader.Options.Slop, reader.Options.IsInOrder);
     }
+
+    /// <summary>Returns the documents that match all parts, or null if there are no parts.</summary>
+    public Matcher? Intersect(List<Matcher> parts, long? slop, bool isInOrder) => parts switch
+    {
+        [] => null,
+        [var only] => only,
+        _ when slop is null && !isInOrder => new AndMatcher(_context.Meter, parts),
+        _ => new ProximityMatcher(_context.Meter, parts, slop ?? int.MaxValue, isInOrder),
+    };
 
     private bool IsSearched(ReadOnlyMemory<byte> word)
     {
@@ -99,12 +104,7 @@ internal sealed class TextParser(QueryReader reader)
         }
 
         var words = text.IsEmpty ? [text] : Words.Split(text).Where(IsSearched);
-        return words.Select(word => FindTerm(WordsHead, word, fields)).ToList<Matcher>() switch
-        {
-            [] => null,
-            [var only] => only,
-            var all => new ProximityMatcher(_context.Meter, all, slop: 0, isInOrder: true),
-        };
+        return Intersect([.. words.Select(word => FindTerm(WordsHead, word, fields))], slop: 0, isInOrder: true);
     }
 
     private Matcher ParseFuzzy(HashSet<int>? fields)

@@ -420,6 +420,17 @@ public static class KeyspaceEventTables
             EVAL "redis.call('JSON.STRAPPEND', 's', cjson.encode('b'))" 0 → json.strappend s
             """
         },
+        {
+            "indexes, which are no keys",
+            "Egn",
+            """
+            FT.CREATE i SCHEMA a TAG →
+            FT.ALTER i SCHEMA ADD b TAG →
+            FT.ALIASADD j i; FT.ALIASUPDATE j i; FT.ALIASDEL j →
+            HSET k a 1 → new k
+            FT.DROPINDEX i DD → del k
+            """
+        },
     };
 
     /// <summary>Splits a table into rows. The arrow can start a line of its own.</summary>

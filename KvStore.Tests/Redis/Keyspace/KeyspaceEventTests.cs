@@ -9,7 +9,10 @@ public sealed class KeyspaceEventTests
 {
     // The write commands that have no events of their own in Redis either.
     private static readonly string[] SilentCommands =
-        ["flushall", "flushdb", "swapdb", "xack", "xnack", "xcfgset", "xidmprecord", "script", "function"];
+    [
+        "flushall", "flushdb", "swapdb", "xack", "xnack", "xcfgset", "xidmprecord", "script", "function",
+        "ft.create", "ft.alter", "ft.aliasadd", "ft.aliasupdate", "ft.aliasdel",
+    ];
 
     [Theory]
     [MemberData(nameof(KeyspaceEventTables.All), MemberType = typeof(KeyspaceEventTables))]

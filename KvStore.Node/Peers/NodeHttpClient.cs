@@ -44,6 +44,7 @@ internal sealed class NodeHttpClient(NodeOptions options, ServiceEndpointResolve
         using var http = new HttpMessageInvoker(new SocketsHttpHandler
         {
             ActivityHeadersPropagator = null,
+            MeterFactory = NoMeters.Instance,
             UseProxy = false,
             AllowAutoRedirect = false,
             ConnectCallback = CreateCallback(connection),

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Diagnostics.Metrics;
 using System.IO.Pipelines;
 using System.Net;
 using KvStore.Node.Peers;
@@ -27,6 +28,21 @@ public sealed class UpgradeTests
 
         Assert.Equal(HttpStatusCode.SwitchingProtocols, response.StatusCode);
         Assert.Equal("first\nmessage"u8.ToArray(), (await pipe.Input.ReadAsync(TestRun.Token)).Buffer.ToArray());
+    }
+
+    [Fact]
+    public async Task A_request_to_a_peer_leaves_no_instruments_behind()
+    {
+        var published = new AsyncLocal<List<string>>(); // Other tests publish instruments meanwhile.
+        using var listener = new MeterListener { InstrumentPublished = (added, _) => published.Value?.Add(added.Name) };
+        listener.Start();
+        published.Value = [];
+        using var request = new HttpRequestMessage(HttpMethod.Get, "http://peer/replicate");
+
+        await Assert.ThrowsAsync<HttpRequestException>(
+            () => NodeHttpClient.SendAsync(request, Stream.Null, TestRun.Token));
+
+        Assert.Empty(published.Value);
     }
 
     private sealed record DuplexPipe(PipeReader Input, PipeWriter Output) : IDuplexPipe;

@@ -49,6 +49,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
         // A redirect points to the leader's public URL, which may not be reachable from this process.
         AllowAutoRedirect = false,
         ActivityHeadersPropagator = null,
+        MeterFactory = NoMeters.Instance,
         ConnectCallback = certificates is null ? null : certificates.ConnectAsync,
     };
 

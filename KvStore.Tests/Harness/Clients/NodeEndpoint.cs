@@ -1,10 +1,9 @@
-using System.Diagnostics.Metrics;
 using System.Net;
 using System.Net.Http.Json;
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Text.Json;
-using Microsoft.Extensions.DependencyInjection;
+using KvStore.Client;
 
 namespace KvStore.Tests.Harness;
 
@@ -13,10 +12,6 @@ public class NodeEndpoint : IAsyncDisposable
 {
     private static readonly JsonSerializerOptions Json =
         new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
-
-    // Every node in this process would record each request of a client that uses the global meter.
-    private static readonly IMeterFactory UnobservedMeters =
-        new ServiceCollection().AddMetrics().BuildServiceProvider().GetRequiredService<IMeterFactory>();
 
     /// <param name="tls">How clients verify the node if the scheme of its address is <c>https</c>.</param>
     public NodeEndpoint(string id, Uri address, int redisPort, SslClientAuthenticationOptions? tls = null)
@@ -31,7 +26,7 @@ public class NodeEndpoint : IAsyncDisposable
         {
             UseProxy = false,
             ActivityHeadersPropagator = null,
-            MeterFactory = UnobservedMeters,
+            MeterFactory = NoMeters.Instance,
             SslOptions = tls,
         };
         Client = new HttpClient(handler) { BaseAddress = address, Timeout = TimeSpan.FromSeconds(60) };

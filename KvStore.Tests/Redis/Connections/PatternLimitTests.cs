@@ -37,8 +37,9 @@ public sealed class PatternLimitTests(TwoNodeCluster cluster) : IClassFixture<Tw
     [Fact]
     public async Task The_patterns_of_all_subscribers_share_a_limit()
     {
-        using var first = await cluster.Nodes.Followers[0].ConnectRedisAsync();
-        using var second = await cluster.Nodes.Followers[0].ConnectRedisAsync();
+        await using var node = await TestCluster.StartAsync(new TestCluster { Size = 1 });
+        using var first = await node.Leader.ConnectRedisAsync();
+        using var second = await node.Leader.ConnectRedisAsync();
         var count = 0;
         while (count < 100 && await TrySubscribeAsync(first, count))
         {
@@ -52,9 +53,12 @@ public sealed class PatternLimitTests(TwoNodeCluster cluster) : IClassFixture<Tw
         await first.ExecuteAsync($"PUNSUBSCRIBE {LongPattern}1");
         Assert.True(await TrySubscribeAsync(second, count));
 
-        static async Task<bool> TrySubscribeAsync(RedisClient client, int number) =>
-            !(await client.ExecuteAsync($"PSUBSCRIBE {LongPattern}{number}"))
-                .StartsWith("-ERR too many patterns on this node", StringComparison.Ordinal);
+        static async Task<bool> TrySubscribeAsync(RedisClient client, int number)
+        {
+            var reply = await client.ExecuteAsync($"PSUBSCRIBE {LongPattern}{number}");
+            Assert.Matches(@"^(\*3 \$10 psubscribe |-ERR too many patterns on this node)", reply);
+            return reply[0] != '-';
+        }
     }
 
     [Fact]

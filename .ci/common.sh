@@ -91,7 +91,7 @@ count_tests() {
   failed=$((failed + total - succeeded))
   ((code == 0 && total > 0 && succeeded == total))
   check $? "dotnet test ran and passed all $total tests" \
-    "exit code $code"$'\n'"$(grep -A 8 -E '^(failed|skipped) ' "$work/tests.log" | cut -c 1-300)"
+    "exit code $code"$'\n'"$({ grep -A 8 -E '^(failed|skipped) ' "$work/tests.log"; log_tail tests; } | cut -c 1-300)"
 }
 
 trx_counter() { sed -n "s/.*<Counters.* $2=\"\([0-9]*\)\".*/\1/p" "$1" | head -n 1; }

@@ -202,6 +202,26 @@ public sealed class IndexTests
     }
 
     [Fact]
+    public void A_document_expires_however_many_indexes_are_built_on_it()
+    {
+        using var store = new CommandHarness();
+        var key = new string('k', 60_000); // Each of its rows repeats this, so it takes 12 MB in an index.
+        var words = string.Join(' ', Enumerable.Range(0, 200));
+        store.Given($"HSET {key} t \"{words}\"", $"PEXPIRE {key} 1");
+        string[] names = [.. Enumerable.Range(0, 13).Select(number => $"i{number}"), "i"];
+        store.Given([.. names.Select(name => $"FT.CREATE {name} SCHEMA t TEXT")]);
+        var found = names.Where(name => store.RunLine($"FT.SEARCH {name} 7 LIMIT 0 0") == "*1 :1").ToList();
+        var errors = store.GetInfo("Index Errors");
+
+        store.NowMs += 10;
+        store.SweepExpired();
+
+        Assert.Empty(store.GetIndexRows());
+        Assert.Equal(["i0", "i1"], found);
+        Assert.Contains("in all of its indexes", errors);
+    }
+
+    [Fact]
     public void A_filter_chooses_the_keys_of_an_index()
     {
         using var store = new CommandHarness();

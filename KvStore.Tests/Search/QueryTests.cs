@@ -189,6 +189,38 @@ public sealed class QueryTests
     }
 
     [Theory]
+    [InlineData("@tags:{3}", "ASC", "*3 :2000 $2 k3 $3 k13")]
+    [InlineData("@tags:{3} @n:[-inf (10003]", "DESC", "*3 :1000 $5 k9993 $5 k9983")]
+    [InlineData("@tags:{3} @n:[2 1]", "ASC", "*1 :0")]
+    public void A_page_of_a_tag_in_the_order_of_the_first_sortable_number_takes_little_work(
+        string query, string direction, string expected)
+    {
+        using var store = new CommandHarness(cacheBytes: NodeStore.DefaultCacheBytes);
+        store.Given("FT.CREATE i SCHEMA tags TAG n NUMERIC SORTABLE");
+        store.ExecuteTransaction(
+            Enumerable.Range(0, 20_000).Select(i => $"HSET k{i} tags {i % 10} n {i}".Split(' ')));
+        string[] command = ["FT.SEARCH", "i", query, "NOCONTENT", "LIMIT", "0", "2", "SORTBY", "n", direction];
+        store.Run(command);
+
+        Assert.Equal(expected, store.Run(command));
+        Assert.InRange(store.Steps, 0, 10);
+    }
+
+    [Theory]
+    [InlineData("@tags:{x} @n:[5 9]", "a b")]
+    [InlineData("@tags:{x}", "a b c")]
+    public void A_tag_in_the_order_of_a_number_includes_documents_with_several_or_none(string query, string keys)
+    {
+        using var store = new CommandHarness();
+        store.Given("FT.CREATE i ON JSON SCHEMA $.tags AS tags TAG $.n AS n NUMERIC SORTABLE");
+        store.Execute("JSON.SET", "a", "$", """{"tags":"x","n":[1,7]}""");
+        store.Execute("JSON.SET", "b", "$", """{"tags":["x","y"],"n":6}""");
+        store.Execute("JSON.SET", "c", "$", """{"tags":"x"}""");
+
+        Assert.Equal(keys, store.Find(query, "SORTBY n"));
+    }
+
+    [Theory]
     [InlineData("FT.SEARCH i \"{(x|y) *3000}\"", 10_000)]
     [InlineData("FT.SEARCH i \"{-@n:[1 2] *3000}\"", 3_000)]
     [InlineData("FT.SEARCH i \"%%%{x*3000}%%%\"", 1_000)]

@@ -17,7 +17,7 @@ public sealed class SearchModelTests
         var random = new Random(seed);
         var keys = Enumerable.Range(0, 150).Select(i => $"{(i % 10 == 0 ? 'q' : 'p')}{i:000}").ToArray();
         using var store = new CommandHarness(seed);
-        store.Given(Define("i"));
+        store.Given(Define("i", seed));
         for (var round = 0; round < 40; round++)
         {
             store.ExecuteTransaction(Enumerable.Range(0, 15).Select(_ => CreateWrite(random, keys)));
@@ -40,14 +40,15 @@ public sealed class SearchModelTests
             }
         }
 
-        store.Given(Define("fresh"));
+        store.Given(Define("fresh", seed));
         var rows = store.GetIndexRows();
         Assert.NotEmpty(rows["i"]);
         Assert.Equal(rows["fresh"], rows["i"]);
     }
 
-    private static string Define(string name) =>
-        $"FT.CREATE {name} PREFIX 1 p SCHEMA tag TAG SORTABLE INDEXMISSING text TEXT NOSTEM n NUMERIC m NUMERIC";
+    private static string Define(string name, int seed) =>
+        $"FT.CREATE {name} PREFIX 1 p SCHEMA tag TAG SORTABLE INDEXMISSING text TEXT NOSTEM n NUMERIC "
+        + (seed % 3) switch { 0 => "m NUMERIC", 1 => "m NUMERIC SORTABLE", _ => "SORTABLE m NUMERIC" };
 
     private static void AssertQuery(CommandHarness store, Random random, List<Item> documents)
     {
@@ -81,7 +82,7 @@ public sealed class SearchModelTests
         var other = random.GetItems(Words, 1)[0];
         var min = random.Next(-5, 5);
         var parts = Enumerable.Range(0, random.Next(8) == 0 ? 10 : 2).Select(_ => CreateQuery(random, depth - 1));
-        return random.Next(depth == 0 ? 9 : 14) switch
+        return random.Next(depth == 0 ? 10 : 15) switch
         {
             0 => ("*", _ => true),
             1 => ($"@tag:{{{escaped}}}", item => item.Tags?.Split(',').Contains(word) == true),
@@ -94,8 +95,11 @@ public sealed class SearchModelTests
             8 => (
                 $"\"{escaped} {Escape(other)}\"",
                 item => item.Text.Contains($" {escaped} {Escape(other)} ", StringComparison.Ordinal)),
-            9 when CreateQuery(random, depth - 1) is var part => ($"-({part.Text})", item => !part.IsMatch(item)),
-            10 or 11 when parts.ToList() is var all => (
+            9 => (
+                $"(@n:[({min} +inf] @tag:{{{escaped}}})",
+                item => item.N > min && item.Tags?.Split(',').Contains(word) == true),
+            10 when CreateQuery(random, depth - 1) is var part => ($"-({part.Text})", item => !part.IsMatch(item)),
+            11 or 12 when parts.ToList() is var all => (
                 $"({string.Join(' ', all.Select(part => part.Text))})", item => all.All(part => part.IsMatch(item))),
             _ when parts.ToList() is var any => (
                 $"({string.Join('|', any.Select(part => part.Text))})", item => any.Any(part => part.IsMatch(item))),

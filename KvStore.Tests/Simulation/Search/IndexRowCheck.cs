@@ -5,7 +5,7 @@ using KvStore.Storage;
 namespace KvStore.Tests.Simulation;
 
 /// <summary>
-/// Checks after each committed entry that the rows of the search indexes are those that their documents would get anew.
+/// Checks after each committed entry that the rows of the search indexes are those that follow from their documents.
 /// It checks the model, whose rows every node and every restored backup must have.
 /// </summary>
 internal sealed class IndexRowCheck(World world)

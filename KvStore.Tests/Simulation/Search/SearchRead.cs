@@ -9,6 +9,9 @@ namespace KvStore.Tests.Simulation;
 internal sealed record SearchRead(
     int Database, string IndexName, StoredIndex? Index, SearchQuery Query, long ReadAtMs, Reply Reply)
 {
+    /// <summary>Whether the command has sorted by the documents' number.</summary>
+    public bool IsSorted { get; init; }
+
     /// <summary>Returns the index that the command names, in some catalog.</summary>
     public static StoredIndex? FindIndex(DatabaseCatalog catalog, int database, string name) =>
         catalog.Indexes.FirstOrDefault(
@@ -30,7 +33,10 @@ internal sealed record SearchRead(
         var found = items[1..].Chunk(2)
             .Select(pair => (KeyName.ToText(pair[0].Text.Span), pair[1].Items is [_, var n] ? n.ToText() : null))
             .ToList();
-        var error = items[0].Number == found.Count ? Query.FindError(documents, ReadAtMs, found) : "its count is wrong";
+        var numbers = found.ConvertAll(item => item.Item2 ?? "none"); // Each has one digit, and none comes last.
+        var error = items[0].Number != found.Count ? "its count is wrong"
+            : IsSorted && !numbers.SequenceEqual(numbers.Order(StringComparer.Ordinal)) ? "its order is wrong"
+            : Query.FindError(documents, ReadAtMs, found);
         return error is null ? null : $"{this} has found {items[0].Number}: [{string.Join(", ", found)}], but {error}";
     }
 

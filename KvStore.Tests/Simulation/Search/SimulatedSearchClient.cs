@@ -164,14 +164,19 @@ internal sealed class SimulatedSearchClient(World world, SearchRequests requests
     {
         var index = SearchRead.FindIndex(txn.Catalog, txn.Database, indexName);
         var query = SearchQuery.Choose(index, choice);
-        if (index is not null && query.Field == "v" && world.CacheBytes == CacheBytesForVectors)
+
+        // A node would not copy so few vectors by itself.
+        using var copy = index is not null && query.Field == "v" && world.CacheBytes == CacheBytesForVectors
+            ? SearchEngine.Of(txn).Vectors.FindOrCreate(index, index.GetSchema().FieldsByName["v"])
+            : null;
+        var isSorted = choice % 13 < 4;
+        var reply = Execute(txn, query.ToRequest(indexName, isSorted));
+        if (copy?.Slots.KeyCount > 0)
         {
-            // A node would not copy so few vectors by itself.
-            SearchEngine.Of(txn).Vectors.FindOrCreate(index, index.GetSchema().FieldsByName["v"])?.Dispose();
+            world.Count("search of copied vectors");
         }
 
-        var reply = Execute(txn, query.ToRequest(indexName, isSorted: choice % 13 < 4));
-        return new SearchRead(txn.Database, indexName, index, query, txn.StartTimeMs, reply);
+        return new SearchRead(txn.Database, indexName, index, query, txn.StartTimeMs, reply) { IsSorted = isSorted };
     }
 
     // The node would only reject a command whose handler has a bug.

@@ -102,6 +102,11 @@ internal sealed class SearchCommand(QueryContext context, QueryOptions options)
         flat[0] = total;
         for (var i = 0; i < maps.Length; i++)
         {
+            if (_hasContent && i % KeySource.MaxPrefetchCount == 0)
+            {
+                Prefetch(hits, _offset + i);
+            }
+
             // RESP2 has the values of each map in a row, but for the last.
             var map = Describe(hits[_offset + i], columns, width);
             maps[i] = Reply.Map(map);
@@ -112,6 +117,18 @@ internal sealed class SearchCommand(QueryContext context, QueryOptions options)
         }
 
         return Reply.ByProtocol(flat, IndexRequest.CreateResultMap(total, maps));
+    }
+
+    // Reading a document mostly waits for main memory, and the waits for several can overlap.
+    private void Prefetch(List<Ranking.Hit> hits, int start)
+    {
+        var keys = new ReadOnlyMemory<byte>[Math.Min(hits.Count - start, KeySource.MaxPrefetchCount)];
+        for (var i = 0; i < keys.Length; i++)
+        {
+            keys[i] = hits[start + i].Key;
+        }
+
+        context.Meter.Transaction.Source.PrefetchCollections(context.Index.Namespace, keys);
     }
 
     private Reply[] Describe(in Ranking.Hit hit, List<Column> columns, int width)

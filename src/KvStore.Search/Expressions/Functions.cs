@@ -153,7 +153,7 @@ internal static class Functions
             }
         }
 
-        call.Meter.Retain(-(long)Meter.ItemBytes * items.Count); // Whoever keeps the list pays for it.
+        call.Meter.Retain(-(long)Meter.ItemBytes * items.Count); // The caller counts the list if it keeps it.
         return PropertyValue.List([.. items]);
     }
 

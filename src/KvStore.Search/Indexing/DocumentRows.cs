@@ -3,19 +3,23 @@ using System.Runtime.InteropServices;
 
 namespace KvStore.Search;
 
-/// <summary>Derives the rows of one document. They are a function of the document and the index alone.</summary>
+/// <summary>
+/// Derives the rows of one document. Within the limits, they are a function of the document and the index alone.
+/// </summary>
 /// <param name="previous">The document's earlier groups. One with the same input is not derived again.</param>
 internal sealed class DocumentRows(StoredIndex index, Document document, List<RowGroup> previous, Meter meter)
 {
     /// <summary>
-    /// The limit on the size of a group's rows, with 64 bytes for each. Deleting a document's old rows and writing its
-    /// new ones must fit into one transaction.
+    /// The limit on the size of a document's rows in all indexes together, with 64 bytes for each. Deleting the old
+    /// rows and writing the new ones must fit into one transaction, or the key could never expire.
     /// </summary>
-    public const int MaxBytes = 16 << 20;
+    public const int MaxBytes = 32 << 20;
 
     /// <summary>The limit on a tag or a word. RocksDB copies the names of rows into its indexes.</summary>
     public const int MaxTermBytes = 64 << 10;
 
+    // So much is allowed in each index without a look at the others. With the most indexes, that doubles the limit.
+    private const int UncheckedBytes = 32 << 10;
     private const int RowOverheadBytes = 64;
     private const int MaxOrderedBytes = 512;
     private const int MinStemmedBytes = 4;
@@ -29,7 +33,12 @@ internal sealed class DocumentRows(StoredIndex index, Document document, List<Ro
     // With a seed that clients do not know, none can make two documents collide.
     private readonly XxHash3 _digest = new(BinaryPrimitives.ReadInt64LittleEndian(index.Id.Span[1..]));
     private readonly List<RowGroup> _groups = [];
-    private long _bytes;
+    private long _bytes; // Of the groups, and of the rows of the next one.
+    private long _groupedBytes;
+    private long? _bytesElsewhere;
+
+    /// <summary>Returns the size of the document's rows in the other indexes.</summary>
+    public Func<long> MeasureElsewhere { get; init; } = static () => 0;
 
     /// <summary>Returns the groups, in the order of their numbers.</summary>
     public List<RowGroup> Derive()
@@ -48,6 +57,7 @@ internal sealed class DocumentRows(StoredIndex index, Document document, List<Ro
                 AddVector(field);
             }
 
+            ThrowIfBeyondLimit();
             meter.ThrowIfTooLarge();
             return _groups;
         }
@@ -66,6 +76,7 @@ internal sealed class DocumentRows(StoredIndex index, Document document, List<Ro
     {
         _groups.Clear();
         _digest.Reset();
+        _bytes = _groupedBytes = 0;
         var name = PostingName.Of(Section.Failures);
         AddFilterGroup(problem is null ? [] : [new Row(name, Encoding.UTF8.GetBytes(problem))]);
         return _groups;
@@ -117,6 +128,14 @@ internal sealed class DocumentRows(StoredIndex index, Document document, List<Ro
                 {
                     AddOrder(rows, field, first);
                 }
+            }
+        }
+
+        if (_schema.TagOrder is { } order && document.ReadNumbers(order) is [var number])
+        {
+            foreach (var (tag, _, _) in rows.FindAll(row => row.Key.Span[0] == (byte)Section.Tags))
+            {
+                Add(rows, PostingName.WithNumber(PostingName.ByNumber(tag.Span), Score.ToSortable(number)), summary);
             }
         }
 
@@ -288,12 +307,16 @@ internal sealed class DocumentRows(StoredIndex index, Document document, List<Ro
     {
         meter.Charge(NanosecondsPerRow + document.Key.Length);
         _bytes += RowOverheadBytes + (2L * name.Length) + document.Key.Length + value.Length;
-        if (_bytes > MaxBytes)
-        {
-            throw new InvalidDocumentException($"The document needs more than {MaxBytes} bytes in the index");
-        }
-
+        ThrowIfBeyondLimit();
         rows.Add(new Row(name, value));
+    }
+
+    private void ThrowIfBeyondLimit()
+    {
+        if (_bytes > UncheckedBytes && _bytes + (_bytesElsewhere ??= MeasureElsewhere()) > MaxBytes)
+        {
+            throw new InvalidDocumentException($"The document needs more than {MaxBytes} bytes in all of its indexes");
+        }
     }
 
     private void Digest(long header, ReadOnlySpan<byte> bytes)
@@ -308,8 +331,8 @@ internal sealed class DocumentRows(StoredIndex index, Document document, List<Ro
     {
         var digest = _digest.GetCurrentHashAsUInt64();
         _digest.Reset();
-        _bytes = 0;
         var same = previous.FindIndex(group => group.Number == number && group.Digest == digest);
-        _groups.Add(same >= 0 ? previous[same] : RowGroup.Create(number, digest, createRows()));
+        _groups.Add(same >= 0 ? previous[same] : RowGroup.Create(number, digest, createRows(), _bytes - _groupedBytes));
+        _bytes = _groupedBytes += _groups[^1].Bytes;
     }
 }

@@ -35,7 +35,9 @@ internal static class IndexWriter
         var listed = mayHaveStoredRows ? documents.Find(key.Span) : documents.FindWritten(key.Span);
         var previous = RowGroup.Decode(listed?.Value ?? default);
         txn.Budget.RemainingReadBytes = ExecutionBudget.MinLimitBytes;
-        var groups = document is null ? [] : new DocumentRows(index, document, previous, meter).Derive();
+        var groups = document is null
+            ? []
+            : new DocumentRows(index, document, previous, meter) { MeasureElsewhere = MeasureElsewhere }.Derive();
         txn.Budget.RemainingReadBytes = remainingReadBytes;
 
         var outdated = previous.FindAll(group => !groups.Contains(group));
@@ -68,6 +70,10 @@ internal static class IndexWriter
         }
 
         meter.ThrowIfTooLarge(); // Some of the writes have been dropped then.
+
+        long MeasureElsewhere() => rows.OpenOthers(key)
+            .SelectMany(other => RowGroup.Decode(other[IndexTree.Documents].Find(key.Span)?.Value ?? default))
+            .Sum(group => group.Bytes);
     }
 
     private static byte[] Join(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> key) => [.. name.Span, .. key.Span];

@@ -24,6 +24,9 @@ internal static class PostingName
     public static byte[] WithTerm(ReadOnlySpan<byte> head, ReadOnlySpan<byte> term) =>
         [.. head, .. EscapeTerm(term), 0];
 
+    /// <summary>Turns a tag's name into what precedes the number in <see cref="Section.TagsByNumber"/>.</summary>
+    public static byte[] ByNumber(ReadOnlySpan<byte> tagName) => [(byte)Section.TagsByNumber, .. tagName[1..]];
+
     /// <summary>Returns what the names of all terms with a prefix start with.</summary>
     public static byte[] WithTermPrefix(ReadOnlySpan<byte> head, ReadOnlySpan<byte> prefix) =>
         [.. head, .. EscapeTerm(prefix)];

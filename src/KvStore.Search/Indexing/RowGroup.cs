@@ -6,12 +6,13 @@ namespace KvStore.Search;
 /// skips a group whose input is the same.
 /// </summary>
 /// <remarks>
-/// That row has for each group its number as a varint, its digest in 8 bytes, and its names with their total length
-/// before them. Each name follows its length, and lacks the key.
+/// That row has for each group its number and its size as varints, its digest in 8 bytes, and its names with their
+/// total length before them. Each name follows its length, and lacks the key.
 /// </remarks>
+/// <param name="Bytes">What the rows count for toward <see cref="DocumentRows.MaxBytes"/>.</param>
 /// <param name="Digest">A hash of all that the rows are derived from.</param>
 /// <param name="EncodedNames">The names, in that form.</param>
-internal readonly record struct RowGroup(int Number, ulong Digest, ReadOnlyMemory<byte> EncodedNames)
+internal readonly record struct RowGroup(int Number, long Bytes, ulong Digest, ReadOnlyMemory<byte> EncodedNames)
 {
     public const int Filters = 0;
     public const int Text = 1;
@@ -24,11 +25,11 @@ internal readonly record struct RowGroup(int Number, ulong Digest, ReadOnlyMemor
 
     public IndexTree Tree => Number >= FirstVector ? IndexTree.Vectors : IndexTree.Postings;
 
-    public static RowGroup Create(int number, ulong digest, List<Row> rows)
+    public static RowGroup Create(int number, ulong digest, List<Row> rows, long bytes)
     {
         var names = new ArrayBufferWriter<byte>();
         rows.ForEach(row => WriteWithLength(names, row.Key.Span));
-        return new RowGroup(number, digest, names.WrittenMemory) { Rows = rows };
+        return new RowGroup(number, bytes, digest, names.WrittenMemory) { Rows = rows };
     }
 
     public static ReadOnlyMemory<byte> Encode(List<RowGroup> groups)
@@ -37,6 +38,7 @@ internal readonly record struct RowGroup(int Number, ulong Digest, ReadOnlyMemor
         foreach (var group in groups)
         {
             WriteVarint(output, group.Number);
+            WriteVarint(output, group.Bytes);
             BinaryPrimitives.WriteUInt64LittleEndian(output.GetSpan(sizeof(ulong)), group.Digest);
             output.Advance(sizeof(ulong));
             WriteWithLength(output, group.EncodedNames.Span);
@@ -51,9 +53,10 @@ internal readonly record struct RowGroup(int Number, ulong Digest, ReadOnlyMemor
         for (var offset = 0; offset < encoded.Length;)
         {
             var number = (int)Varint.Read(encoded.Span, ref offset);
+            var bytes = Varint.Read(encoded.Span, ref offset);
             var digest = BinaryPrimitives.ReadUInt64LittleEndian(encoded.Span[offset..]);
             offset += sizeof(ulong);
-            groups.Add(new RowGroup(number, digest, ReadWithLength(encoded, ref offset)));
+            groups.Add(new RowGroup(number, bytes, digest, ReadWithLength(encoded, ref offset)));
         }
 
         return groups;
@@ -80,7 +83,7 @@ internal readonly record struct RowGroup(int Number, ulong Digest, ReadOnlyMemor
         output.Write(bytes);
     }
 
-    private static void WriteVarint(ArrayBufferWriter<byte> output, int number)
+    private static void WriteVarint(ArrayBufferWriter<byte> output, long number)
     {
         var length = 0;
         Varint.Write(output.GetSpan(sizeof(long)), ref length, number);

@@ -42,4 +42,7 @@ internal enum Section : byte
 
     /// <summary>Nothing more. The value says why the document is not indexed.</summary>
     Failures = 11,
+
+    /// <summary>Like <see cref="Tags"/>, and then the only number of the <see cref="IndexSchema.TagOrder"/>.</summary>
+    TagsByNumber = 12,
 }

@@ -2,7 +2,7 @@ namespace KvStore.Search;
 
 /// <summary>
 /// The first number of each of a document's first numeric fields. Its tag and number postings all repeat it, so that
-/// a query such as "this category, under 20, cheapest first" scans one list and looks nothing up.
+/// a query such as "this category, under 20, best rated first" scans one list and looks nothing up.
 /// </summary>
 /// <remarks>A byte with a bit for each field that has several numbers, then a double each, or NaN for none.</remarks>
 internal static class Summary

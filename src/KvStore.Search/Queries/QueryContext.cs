@@ -56,6 +56,10 @@ internal sealed class QueryContext
         return Postings.Count(range, limit);
     }
 
+    /// <summary>Returns whether any document has several numbers in a field.</summary>
+    public bool HasSeveralNumbers(Field field) =>
+        Index.Type == DataType.Json && Count(PostingName.Of(Section.SeveralNumbers, field), limit: 1) > 0;
+
     /// <summary>Refuses a query that would see only a part of the keys.</summary>
     /// <param name="field">A field whose rows the query needs; null if it needs only the list of documents.</param>
     public void ThrowIfUnbuilt(Field? field = null)

@@ -55,25 +55,35 @@ internal sealed class Ranking(QueryContext context, Matcher matcher)
     private List<Hit>? FindInFieldOrder(Field field, long total, int wanted)
     {
         var isNumeric = field.Type == FieldType.Numeric;
-        var ownRange = matcher is RangeMatcher range && range.Field.Number == field.Number ? range : null;
-        var isOwnRange = ownRange is not null;
-        var maxTests = total / MatchesPerTest;
-        var maxDocuments = isOwnRange ? 0 : maxTests * (total / wanted);
         if (!(isNumeric || field is { IsSortable: true, Type: FieldType.Text or FieldType.Tag })
-            || wanted > (isOwnRange ? total : maxTests)
-            || (!isOwnRange && PostingMatcher.All(context).Estimate(maxDocuments + 1) > maxDocuments)
-            || context.Count(PostingName.Of(isNumeric ? Section.SeveralNumbers : Section.Unordered, field), 1) > 0)
+            || (isNumeric
+                ? context.HasSeveralNumbers(field)
+                : context.Count(PostingName.Of(Section.Unordered, field), limit: 1) > 0))
         {
             return null;
         }
 
+        var found = isNumeric && matcher.FindOrder(field) is { } order
+            ? order.Scan(context.Postings, IsDescending, wanted)
+            : TestInFieldOrder(field, total, wanted);
+        return Keep(found) is var hits && hits.Count == Math.Min(wanted, total) ? hits : null;
+    }
+
+    private IEnumerable<Candidate> TestInFieldOrder(Field field, long total, int wanted)
+    {
+        var maxTests = total / MatchesPerTest;
+        var maxDocuments = maxTests * (total / wanted);
+        if (wanted > maxTests || PostingMatcher.All(context).Estimate(maxDocuments + 1) > maxDocuments)
+        {
+            return [];
+        }
+
+        var isNumeric = field.Type == FieldType.Numeric;
         var head = PostingName.Of(isNumeric ? Section.Numbers : Section.Order, field);
-        var names = ownRange?.GetRanges(Section.Numbers).Single() ?? KeyRange.WithPrefix(head);
-        var found = context.Postings.Scan(names, IsDescending, limit: isOwnRange ? wanted : 2 * maxTests)
+        return context.Postings.Scan(KeyRange.WithPrefix(head), IsDescending, limit: 2 * maxTests)
             .Select(row => new Candidate(row.Key[MeasureName(row.Key.Span)..], row.Value))
             .Where(candidate => matcher.Matches(candidate))
             .Take(wanted);
-        return Keep(found) is var hits && hits.Count == wanted ? hits : null;
 
         int MeasureName(ReadOnlySpan<byte> name) =>
             isNumeric ? PostingName.NumberBytes : PostingName.MeasureWithTerm(name, head.Length);
@@ -84,11 +94,14 @@ internal sealed class Ranking(QueryContext context, Matcher matcher)
         var best = new PriorityQueue<Hit, Hit>(Comparer<Hit>.Create((left, right) => Compare(right, left)));
         var total = 0L;
         var slot = SortField is { Type: FieldType.Numeric } field ? field.SummarySlot : null;
+        var isByKey = SortBy is null && !matcher.IsScored && matcher.Distances is null;
         Hit worst = default;
         foreach (var candidate in matcher.Enumerate())
         {
             context.Meter.Charge(NanosecondsPerHit);
-            if (++total > wanted && slot is not null && IsBehind(candidate, slot.Value, worst.SortValue))
+            if (++total > wanted && (isByKey
+                ? candidate.Key.Span.SequenceCompareTo(worst.Key.Span) > 0
+                : slot is not null && IsBehind(candidate, slot.Value, worst.SortValue)))
             {
                 continue;
             }

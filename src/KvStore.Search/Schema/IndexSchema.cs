@@ -39,6 +39,12 @@ internal sealed class IndexSchema
 
     public int SummarySlotCount { get; set; }
 
+    /// <summary>
+    /// The first sortable numeric field. The documents of each tag are also listed in its order, so that "this
+    /// category, under 20, cheapest first" reads one page of postings.
+    /// </summary>
+    public Field? TagOrder { get; set; }
+
     /// <summary>The <c>FILTER</c> of an index.</summary>
     /// <param name="Properties">The names of the values in the row that the expression reads.</param>
     public sealed record KeyCondition(string Text, Expression Expression, List<string> Properties);

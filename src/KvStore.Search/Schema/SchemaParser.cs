@@ -126,6 +126,7 @@ internal static class SchemaParser
         {
         }
 
+        schema.TagOrder ??= field is { Type: FieldType.Numeric, IsSortable: true } ? field : null;
         return field;
     }
 

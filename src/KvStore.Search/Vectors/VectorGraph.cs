@@ -64,13 +64,13 @@ internal sealed class VectorGraph(VectorSlots slots)
         }
 
         var top = GetTopLevel(slot);
-        var vector = slots[slot];
-        var start = _entry < 0 ? -1 : Descend(vector, top);
+        var probe = new Probe(slots, slots[slot].ToArray(), usesSketches: false);
+        var start = _entry < 0 ? -1 : Descend(probe, top);
         var entryTop = _entry < 0 ? -1 : GetTopLevel(_entry);
         for (var level = Math.Min(top, entryTop); level >= 0; level--)
         {
             var ef = Math.Max(_space.EfConstruction, _space.M);
-            var found = SearchLevel(vector, start, level, ef, other => other != slot, long.MaxValue, meter: null)!;
+            var found = SearchLevel(probe, start, level, ef, other => other != slot, long.MaxValue, meter: null)!;
             Bypass(slot, level);
             var chosen = Choose(found, _space.M);
             SetLinks(slot, level, chosen);
@@ -88,13 +88,13 @@ internal sealed class VectorGraph(VectorSlots slots)
         return true;
     }
 
-    /// <summary>Finds the nearest slots that are accepted, nearest first.</summary>
+    /// <summary>Finds the nearest slots that are accepted, nearest first, with estimates of their distances.</summary>
     /// <param name="count">How many to find. The more, the fewer of the nearest are missed.</param>
     /// <returns>Null if that takes more than <paramref name="maxDistances"/>.</returns>
     public List<(double Distance, int Slot)>? Search(
-        ReadOnlySpan<byte> vector, int count, Func<int, bool> isAccepted, long maxDistances, Meter meter) => _entry < 0
+        Probe probe, int count, Func<int, bool> isAccepted, long maxDistances, Meter meter) => _entry < 0
         ? []
-        : SearchLevel(vector, Descend(vector, level: 0), level: 0, count, isAccepted, maxDistances, meter);
+        : SearchLevel(probe, Descend(probe, level: 0), level: 0, count, isAccepted, maxDistances, meter);
 
     private int GetOffset(int level) => level == 0 ? 0 : _space.M + (level * (_space.M + 1));
 
@@ -120,16 +120,19 @@ internal sealed class VectorGraph(VectorSlots slots)
     private double Distance(int left, int right) => _space.Distance(slots[left], slots[right]);
 
     // Walks to ever nearer slots on each level above the given one.
-    private int Descend(ReadOnlySpan<byte> vector, int level)
+    private int Descend(Probe probe, int level)
     {
         var nearest = _entry;
-        var nearestDistance = _space.Distance(vector, slots[nearest]);
+        var nearestDistance = probe.Estimate(nearest);
         for (var above = GetTopLevel(nearest); above > level;)
         {
             var from = nearest;
-            foreach (var neighbor in GetLinks(from, above))
+            var neighbors = GetLinks(from, above);
+            for (var i = 0; i < neighbors.Length; i++)
             {
-                if (_space.Distance(vector, slots[neighbor]) is var distance && distance < nearestDistance)
+                probe.Prefetch(neighbors, i);
+                var neighbor = neighbors[i];
+                if (probe.Estimate(neighbor) is var distance && distance < nearestDistance)
                 {
                     nearest = neighbor;
                     nearestDistance = distance;
@@ -143,7 +146,7 @@ internal sealed class VectorGraph(VectorSlots slots)
     }
 
     private List<(double Distance, int Slot)>? SearchLevel(
-        ReadOnlySpan<byte> vector,
+        Probe probe,
         int start,
         int level,
         int count,
@@ -154,7 +157,7 @@ internal sealed class VectorGraph(VectorSlots slots)
         var words = (_links.Count / 64) + 1;
         var visited = ArrayPool<ulong>.Shared.Rent(words);
         Array.Clear(visited, 0, words);
-        var candidates = new PriorityQueue<int, double>(64);
+        var candidates = new PriorityQueue<int, double>(512);
         var results = new PriorityQueue<int, double>(Math.Min(count, 1_024) + 1); // By negated distance.
         var maxDistance = double.PositiveInfinity;
         Span<int> unvisited = stackalloc int[2 * _space.M];
@@ -167,27 +170,29 @@ internal sealed class VectorGraph(VectorSlots slots)
                 {
                     visited[slot / 64] |= 1UL << slot;
                     unvisited[unvisitedCount++] = slot;
-                    slots.Prefetch(slot);
                 }
             }
 
-            foreach (var slot in unvisited[..unvisitedCount])
+            for (var i = 0; i < unvisitedCount; i++)
             {
+                probe.Prefetch(unvisited[..unvisitedCount], i);
                 maxDistances--;
                 meter?.Charge(_space.DistanceNanoseconds);
-                if (_space.Distance(vector, slots[slot]) is var distance && distance < maxDistance)
+                if (probe.Estimate(unvisited[i]) is var distance && distance < maxDistance)
                 {
-                    candidates.Enqueue(slot, distance);
-                    if (isAccepted(slot))
-                    {
-                        maxDistance = Keep(results, slot, distance, count);
-                    }
+                    candidates.Enqueue(unvisited[i], distance);
                 }
             }
 
             if (!candidates.TryDequeue(out var next, out var nextDistance) || nextDistance > maxDistance)
             {
                 break;
+            }
+
+            // Most candidates never have their turn, so testing each only now saves most tests of a filter.
+            if (isAccepted(next))
+            {
+                maxDistance = Keep(results, next, nextDistance, count);
             }
 
             neighbors = GetLinks(next, level);

@@ -13,7 +13,7 @@ internal sealed class VectorSearch(VectorQuery query, IndexRows rows, Meter mete
     // About how many distances a search of the graph takes for each candidate that it keeps.
     private const int DistancesPerCandidate = 10;
     private const int NanosecondsPerKey = 150;
-    private const int PrefetchedVectors = 16;
+    private const int SlotsPerBatch = 32;
 
     // Searching more takes so long that it belongs on the thread pool, which has all cores and holds up no connection.
     private const int MaxInlineBytes = 2 << 20;
@@ -34,7 +34,8 @@ internal sealed class VectorSearch(VectorQuery query, IndexRows rows, Meter mete
             : copies.Find(index, query.Field) ?? (IsWorthCopying() ? copies.FindOrCreate(index, query.Field) : null);
         if (copy?.Bytes > MaxInlineBytes && meter.Transaction.Budget.IsCacheOnly)
         {
-            throw new ExecutionInterruptedException(Interruption.NeedsDisk);
+            meter.Transaction.MoveToWorker();
+            return [];
         }
 
         if (copy?.TrySearch(rows, meter, changed => SearchCopy(copy, changed)) != true)
@@ -81,6 +82,8 @@ internal sealed class VectorSearch(VectorQuery query, IndexRows rows, Meter mete
     private void SearchCopy(VectorCopy copy, HashSet<ReadOnlyMemory<byte>> changed)
     {
         var slots = copy.Slots;
+        var probe = new Probe(slots, query.Vector, usesSketches: true);
+        Func<int, bool> isAccepted = IsAccepted;
         SearchRows(changed, query.Filter);
 
         // With m of n documents to choose from, the graph passes n/m times as many as without a filter.
@@ -90,13 +93,10 @@ internal sealed class VectorSearch(VectorQuery query, IndexRows rows, Meter mete
         if (copy.Graph is { } graph && !query.IsExact && candidates > maxScanned && candidates > graph.UnlinkedCount)
         {
             var unlinked = graph.Unlinked;
-            if (TrySearchGraph(graph, slots, ef, candidates, IsAccepted))
+            if (SearchGraph(graph, probe, ef, candidates, isAccepted) is { } found)
             {
-                foreach (var slot in unlinked)
-                {
-                    Offer(slot);
-                }
-
+                Offer(found, isAccepted: null);
+                Offer(unlinked, isAccepted);
                 return;
             }
         }
@@ -106,22 +106,37 @@ internal sealed class VectorSearch(VectorQuery query, IndexRows rows, Meter mete
             meter.LeaveSharedThread();
         }
 
+        Span<int> buffer = stackalloc int[SlotsPerBatch];
         if (query.Filter is not null && candidates < slots.KeyCount / 2)
         {
-            SearchSlots(slots, query.Filter.Keys.Where(key => changed.Count == 0 || !changed.Contains(key)));
+            var keys = query.Filter.Keys.Where(key => changed.Count == 0 || !changed.Contains(key));
+            foreach (var batch in keys.Select(VectorSlots.Identify).Chunk(SlotsPerBatch))
+            {
+                meter.Charge(NanosecondsPerKey * batch.Length);
+                Offer(slots.FindAll(batch, buffer), isAccepted: null);
+            }
+
             return;
         }
 
-        for (var slot = 0; slot < slots.Count; slot++)
+        foreach (var batch in Enumerable.Range(0, slots.Count).Chunk(SlotsPerBatch))
         {
-            Offer(slot);
+            Offer(batch, isAccepted);
         }
 
-        void Offer(int slot)
+        void Offer(ReadOnlySpan<int> offered, Func<int, bool>? isAccepted)
         {
-            if (Measure(slots[slot]) is var distance && _neighbors.Wants(distance) && IsAccepted(slot))
+            for (var i = 0; i < offered.Length; i++)
             {
-                _neighbors.Add(slots.GetKey(slot), distance);
+                probe.Prefetch(offered, i);
+                meter.Charge(query.Space.DistanceNanoseconds);
+                if (!probe.IsBeyond(offered[i], _neighbors.MaxDistance)
+                    && probe.Measure(offered[i]) is var distance
+                    && _neighbors.Wants(distance)
+                    && isAccepted?.Invoke(offered[i]) != false)
+                {
+                    _neighbors.Add(slots.GetKey(offered[i]), distance);
+                }
             }
         }
 
@@ -130,44 +145,20 @@ internal sealed class VectorSearch(VectorQuery query, IndexRows rows, Meter mete
             && query.Filter?.Contains(key) != false;
     }
 
-    private void SearchSlots(VectorSlots slots, IEnumerable<ReadOnlyMemory<byte>> keys)
-    {
-        foreach (var batch in keys.Select(key => slots.Find(key) ?? -1).Chunk(PrefetchedVectors))
-        {
-            meter.Charge(NanosecondsPerKey * batch.Length);
-            var found = Array.FindAll(batch, slot => slot >= 0);
-            Array.ForEach(found, slots.Prefetch);
-            foreach (var slot in found)
-            {
-                if (Measure(slots[slot]) is var distance && _neighbors.Wants(distance))
-                {
-                    _neighbors.Add(slots.GetKey(slot), distance);
-                }
-            }
-        }
-    }
-
-    // Returns false if comparing with every candidate would be faster, or if too few of them were reached.
-    private bool TrySearchGraph(
-        VectorGraph graph, VectorSlots slots, int ef, long maxDistances, Func<int, bool> isAccepted)
+    // Returns null if comparing with every candidate would be faster, or if too few of them were reached.
+    private int[]? SearchGraph(VectorGraph graph, Probe probe, int ef, long maxDistances, Func<int, bool> isAccepted)
     {
         // A range has been searched once the results reach beyond it.
         var reach = query.Count is null ? query.Radius * (1 + query.Epsilon) : double.NegativeInfinity;
-        for (; graph.Search(query.Vector, ef, isAccepted, maxDistances, meter) is { } found; ef *= 4)
+        for (; graph.Search(probe, ef, isAccepted, maxDistances, meter) is { } found && found.Count == ef; ef *= 4)
         {
-            if (found.Count < ef)
+            if (probe.Measure(found[^1].Slot) > reach)
             {
-                return false;
-            }
-
-            if (found[^1].Distance > reach)
-            {
-                found.ForEach(item => _neighbors.Add(slots.GetKey(item.Slot), item.Distance));
-                return true;
+                return [.. found.Select(item => item.Slot)];
             }
         }
 
-        return false;
+        return null;
     }
 
     private double Measure(ReadOnlySpan<byte> vector)

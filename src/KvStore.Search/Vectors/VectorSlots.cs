@@ -1,5 +1,5 @@
-using System.Runtime.CompilerServices;
-using System.Runtime.Intrinsics.X86;
+using System.IO.Hashing;
+using System.Runtime.InteropServices;
 
 namespace KvStore.Search;
 
@@ -8,13 +8,15 @@ namespace KvStore.Search;
 internal sealed class VectorSlots(VectorSpace space)
 {
     private const int MaxPageBytes = 256 << 10;
-    private const int CacheLineBytes = 64;
-    private const int PrefetchedBytes = 8 * CacheLineBytes; // The processor goes on by itself from there.
+
+    private static readonly long Seed = Random.Shared.NextInt64();
 
     private readonly int _pageShift = int.Log2(Math.Max(1, MaxPageBytes / space.VectorBytes));
+    private readonly int _sketchBytes = Sketch.GetBytes(space);
     private readonly List<byte[]> _pages = [];
+    private readonly List<byte[]> _sketchPages = [];
     private readonly List<byte[]?> _keys = [];
-    private readonly Dictionary<ReadOnlyMemory<byte>, int> _slotsByKey = new(KeyComparer.Instance);
+    private readonly Dictionary<UInt128, int> _slotsByKey = [];
     private readonly Stack<int> _free = new();
     private long _keyBytes;
 
@@ -25,28 +27,47 @@ internal sealed class VectorSlots(VectorSpace space)
 
     public int KeyCount => _slotsByKey.Count;
 
-    public long Bytes =>
-        (((long)_pages.Count * space.VectorBytes) << _pageShift) + _keyBytes + (Count * (long)Meter.ItemBytes);
+    public bool HasSketches => _sketchBytes > 0;
 
-    public Span<byte> this[int slot] =>
-        _pages[slot >> _pageShift].AsSpan((slot & ((1 << _pageShift) - 1)) * space.VectorBytes, space.VectorBytes);
+    public long Bytes => (((long)_pages.Count * (space.VectorBytes + _sketchBytes)) << _pageShift)
+        + _keyBytes
+        + (Count * (long)Meter.ItemBytes);
 
-    /// <summary>Starts to load a vector, so that the waits for several overlap.</summary>
-    public unsafe void Prefetch(int slot)
+    public Span<byte> this[int slot] => GetItem(_pages, slot, space.VectorBytes);
+
+    /// <summary>Returns a hash that stands for a key, so that a lookup need not load the key to compare it.</summary>
+    public static UInt128 Identify(ReadOnlyMemory<byte> key) => XxHash128.HashToUInt128(key.Span, Seed);
+
+    public Span<byte> GetSketch(int slot) => GetItem(_sketchPages, slot, _sketchBytes);
+
+    public void Fill(int slot, ReadOnlySpan<byte> vector)
     {
-        var vector = this[slot];
-        for (var i = 0; Sse.IsSupported && i < Math.Min(vector.Length, PrefetchedBytes); i += CacheLineBytes)
+        vector.CopyTo(this[slot]);
+        if (HasSketches)
         {
-            Sse.Prefetch1(Unsafe.AsPointer(ref vector[i]));
+            Sketch.Write(MemoryMarshal.Cast<byte, float>(this[slot]), GetSketch(slot));
         }
     }
 
     /// <summary>Returns the key in a slot, or null if it is free.</summary>
     public byte[]? GetKey(int slot) => _keys[slot];
 
-    public int? Find(ReadOnlyMemory<byte> key) => _slotsByKey.TryGetValue(key, out var slot) ? slot : null;
+    public int? Find(ReadOnlyMemory<byte> key) => _slotsByKey.TryGetValue(Identify(key), out var slot) ? slot : null;
 
-    /// <summary>Gives a key that has none a slot, which the caller fills.</summary>
+    /// <summary>Returns the slots of those keys that have one.</summary>
+    /// <param name="keys">From <see cref="Identify"/>.</param>
+    public ReadOnlySpan<int> FindAll(ReadOnlySpan<UInt128> keys, Span<int> buffer)
+    {
+        var count = 0;
+        foreach (var key in keys)
+        {
+            count += _slotsByKey.TryGetValue(key, out buffer[count]) ? 1 : 0;
+        }
+
+        return buffer[..count];
+    }
+
+    /// <summary>Gives a key that has none a slot, which the caller must <see cref="Fill"/>.</summary>
     public int Add(byte[] key)
     {
         if (!_free.TryPop(out var slot))
@@ -56,11 +77,12 @@ internal sealed class VectorSlots(VectorSpace space)
             if (slot >> _pageShift == _pages.Count)
             {
                 _pages.Add(new byte[space.VectorBytes << _pageShift]);
+                _sketchPages.Add(new byte[_sketchBytes << _pageShift]);
             }
         }
 
         _keys[slot] = key;
-        _slotsByKey.Add(key, slot);
+        _slotsByKey.Add(Identify(key), slot);
         _keyBytes += key.Length;
         return slot;
     }
@@ -69,8 +91,11 @@ internal sealed class VectorSlots(VectorSpace space)
     {
         var key = _keys[slot]!;
         _keys[slot] = null;
-        _slotsByKey.Remove(key);
+        _slotsByKey.Remove(Identify(key));
         _keyBytes -= key.Length;
         _free.Push(slot);
     }
+
+    private Span<byte> GetItem(List<byte[]> pages, int slot, int bytes) =>
+        pages[slot >> _pageShift].AsSpan((slot & ((1 << _pageShift) - 1)) * bytes, bytes);
 }

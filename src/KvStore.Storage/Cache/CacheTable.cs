@@ -75,15 +75,21 @@ internal sealed class CacheTable(CacheBudget budget, CacheCounters counters)
     /// <inheritdoc cref="KeyCache.Prefetch" path="/summary"/>
     public void Prefetch(ReadOnlySpan<int> hashes)
     {
-        var sum = 0; // It keeps the compiler from dropping the loads.
+        PrefetchItems(hashes);
+        Keys.Prefetch(hashes);
+    }
+
+    /// <summary>Like <see cref="Prefetch"/> for trees. Of one with a single leaf, that includes the rows.</summary>
+    public void PrefetchTrees(ReadOnlySpan<int> hashes)
+    {
+        PrefetchItems(hashes);
+        var sum = 0;
         foreach (var hash in hashes)
         {
-            var slots = GetShard(hash).Slots;
-            sum += slots[(hash >> ShardBits) & (slots.Length - 1)].Item?.Hash ?? 0;
+            sum += (FindByHash(hash) as CachedTree)?.Touch() ?? 0;
         }
 
         Volatile.Write(ref sum, sum);
-        Keys.Prefetch(hashes);
     }
 
     /// <summary>Adds or replaces the item for a key. The caller holds the lock and accounts for the bytes.</summary>
@@ -241,6 +247,31 @@ internal sealed class CacheTable(CacheBudget budget, CacheCounters counters)
 
         shard.Slots = slots;
         shard.OccupiedSlots = shard.Count;
+    }
+
+    private void PrefetchItems(ReadOnlySpan<int> hashes)
+    {
+        var sum = 0; // It keeps the compiler from dropping the loads.
+        foreach (var hash in hashes)
+        {
+            var slots = GetShard(hash).Slots;
+            sum += slots[(hash >> ShardBits) & (slots.Length - 1)].Item?.Hash ?? 0;
+        }
+
+        Volatile.Write(ref sum, sum);
+    }
+
+    // Returns the first item that may be the one with a hash.
+    private CacheItem? FindByHash(int hash)
+    {
+        var slots = GetShard(hash).Slots;
+        var i = hash >> ShardBits;
+        while (slots[i & (slots.Length - 1)] is { Item: not null } slot && slot.Hash != hash)
+        {
+            i++;
+        }
+
+        return slots[i & (slots.Length - 1)].Item;
     }
 
     private Shard GetShard(int hash) => _shards[hash & (_shards.Length - 1)];

@@ -86,6 +86,13 @@ internal sealed class CachedTree(TreeId id, long createdSequence, bool startsEmp
         }
     }
 
+    /// <summary>Loads what a reader of a small tree needs, without the lock. The result means nothing.</summary>
+    public int Touch() => Key.Span[0]
+        + (_lock.IsHeldByCurrentThread ? 1 : 0)
+        + (_newest.GetValueOrDefault().Tree.Leaf is { Data: [var first, .., var last] } leaf
+            ? first + last + leaf.Count
+            : 0);
+
     /// <summary>Returns the tree as of a log index.</summary>
     /// <param name="visibleIndex">An index up to which all entries are visible.</param>
     /// <param name="maxSteps">The reader's <see cref="ExecutionBudget.MaxSteps"/>.</param>

@@ -24,6 +24,10 @@ public sealed partial class CollectionMetadata
     internal static long ReadNextFieldExpiryMs(ReadOnlySpan<byte> encoded) =>
         ReadNumber(encoded, NextFieldExpiryMsFieldNumber);
 
+    /// <summary>Reads the <see cref="Id"/>, which is the first field and follows a tag and a length.</summary>
+    internal static ReadOnlySpan<byte> ReadId(ReadOnlySpan<byte> encoded) =>
+        encoded.Length >= 2 + ElementRow.IdBytes ? encoded.Slice(2, ElementRow.IdBytes) : default;
+
     /// <summary>Reads <see cref="ElementBytes"/> from encoded metadata without allocating.</summary>
     internal static long ReadElementBytes(ReadOnlySpan<byte> encoded) => ReadNumber(encoded, ElementBytesFieldNumber);
 

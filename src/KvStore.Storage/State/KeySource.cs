@@ -75,6 +75,32 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     /// <param name="hashes">The <see cref="StoredKey.Hash"/> of each key.</param>
     public void Prefetch(ReadOnlySpan<int> hashes) => PartialCache.Table.Prefetch(hashes);
 
+    /// <summary>Like <see cref="Prefetch"/>, and also brings in the elements of small collections.</summary>
+    /// <param name="keys">At most <see cref="MaxPrefetchCount"/>, as clients name them.</param>
+    public void PrefetchCollections(int ns, ReadOnlySpan<ReadOnlyMemory<byte>> keys)
+    {
+        var table = PartialCache.Table;
+        Span<int> hashes = stackalloc int[keys.Length];
+        for (var i = 0; i < keys.Length; i++)
+        {
+            hashes[i] = StoredKey.Hash(ns, keys[i].Span);
+        }
+
+        table.Prefetch(hashes);
+        Span<byte> prefix = stackalloc byte[1 + ElementRow.IdBytes];
+        prefix[0] = ElementRow.Marker;
+        for (var i = 0; i < keys.Length; i++)
+        {
+            if (table.Keys.TryRead(StoredKey.Encode(ns, keys[i]).Span, hashes[i], out var row) && !row.Type.IsInline)
+            {
+                CollectionMetadata.ReadId(row.Value.GetValueOrDefault().Span).CopyTo(prefix[1..]);
+                hashes[i] = KeyComparer.HashKey(prefix);
+            }
+        }
+
+        table.PrefetchTrees(hashes);
+    }
+
     /// <summary>Borrows memory from the cache, which evicts rows to free it, or gives memory back.</summary>
     /// <param name="currentBytes">The result of the previous call for this loan; 0 for a new one.</param>
     /// <param name="wantedBytes">The new size of the loan; 0 to end it.</param>

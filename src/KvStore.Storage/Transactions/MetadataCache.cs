@@ -13,9 +13,6 @@ internal struct MetadataCache
     private const int SlotCount = 64;
     private const int MaxEncodedBytes = 128;
 
-    // The ID is the first field, after a tag and a length, and its last byte is random.
-    private const int LastIdByte = ElementRow.IdBytes + 1;
-
     private (CollectionMetadata? Metadata, long Command)[]? _slots; // Null until a transaction has several commands.
     private long _command;
     private bool _hasCommand;
@@ -42,12 +39,12 @@ internal struct MetadataCache
     /// <summary>Decodes metadata that the caller may modify. One command never gets the same object twice.</summary>
     public readonly CollectionMetadata Decode(ReadOnlySpan<byte> encoded)
     {
-        if (_slots is null || encoded.Length is <= LastIdByte or > MaxEncodedBytes)
+        if (_slots is null || encoded.Length > MaxEncodedBytes || CollectionMetadata.ReadId(encoded) is not [.., var last])
         {
             return CollectionMetadata.Parser.ParseFrom(encoded);
         }
 
-        ref var slot = ref _slots[encoded[LastIdByte] % SlotCount];
+        ref var slot = ref _slots[last % SlotCount]; // That byte is random.
         var metadata = slot.Command < _command && slot.Metadata is { } cached && EncodesTo(cached, encoded)
             ? cached
             : CollectionMetadata.Parser.ParseFrom(encoded);
@@ -57,7 +54,8 @@ internal struct MetadataCache
 
     private static bool EncodesTo(CollectionMetadata metadata, ReadOnlySpan<byte> encoded)
     {
-        if (!metadata.Id.Span.SequenceEqual(encoded[2..(LastIdByte + 1)]) || metadata.CalculateSize() != encoded.Length)
+        if (!metadata.Id.Span.SequenceEqual(CollectionMetadata.ReadId(encoded))
+            || metadata.CalculateSize() != encoded.Length)
         {
             return false;
         }

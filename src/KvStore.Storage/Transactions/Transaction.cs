@@ -653,6 +653,20 @@ public sealed class Transaction(KeySource source)
         HasCacheMiss = true;
     }
 
+    /// <summary>
+    /// Has a handler that must not block run again on a worker thread, as after a cache miss. If this returns, the
+    /// handler should end soon, and its result is discarded.
+    /// </summary>
+    public void MoveToWorker()
+    {
+        if (HasCacheMiss || !ContinuesAfterCacheMiss)
+        {
+            throw new ExecutionInterruptedException(Interruption.NeedsDisk);
+        }
+
+        HasCacheMiss = true;
+    }
+
     /// <summary>Makes the <see cref="ReadPosition"/> include the entry that wrote the catalog.</summary>
     public void ObserveCatalog() => Observe(position: default);
 

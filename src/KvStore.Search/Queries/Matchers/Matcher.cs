@@ -28,6 +28,9 @@ internal abstract class Matcher : IKeyFilter
 
     public abstract bool Matches(in Candidate candidate);
 
+    /// <summary>Returns postings of just those of its documents that have one number in a field, if any.</summary>
+    public virtual NumberOrder? FindOrder(Field field) => null;
+
     /// <summary>Returns the score of a document that matches.</summary>
     public virtual double GetScore(in Candidate candidate) => 0;
 

@@ -1,7 +1,6 @@
 namespace KvStore.Search;
 
 /// <summary>The documents in one list of postings, such as those with a tag.</summary>
-/// <param name="prefix">All of the postings' names but the key.</param>
 internal class PostingMatcher(QueryContext context, byte[] prefix) : Matcher
 {
     private RowFinder? _finder;
@@ -11,6 +10,11 @@ internal class PostingMatcher(QueryContext context, byte[] prefix) : Matcher
 
     /// <summary>Whether it stands for all documents of the index.</summary>
     public bool IsAll => prefix is [(byte)Section.Documents];
+
+    /// <summary>All of the postings' names but the key.</summary>
+    public byte[] Prefix => prefix;
+
+    public bool IsTag => prefix is [(byte)Section.Tags, ..];
 
     protected QueryContext Context => context;
 
@@ -36,6 +40,14 @@ internal class PostingMatcher(QueryContext context, byte[] prefix) : Matcher
     }
 
     public override bool Matches(in Candidate candidate) => IsAll || Find(candidate) is not null;
+
+    public override NumberOrder? FindOrder(Field field)
+    {
+        var head = IsAll ? PostingName.Of(Section.Numbers, field)
+            : IsTag && field.Number == context.Schema.TagOrder?.Number ? PostingName.ByNumber(prefix)
+            : null;
+        return head is null ? null : new NumberOrder(KeyRange.WithPrefix(head), head.Length + Score.Bytes);
+    }
 
     /// <summary>Returns the value of a document's posting, or null if it has none.</summary>
     protected ReadOnlyMemory<byte>? Find(in Candidate candidate)

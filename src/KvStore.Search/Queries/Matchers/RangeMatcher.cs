@@ -23,20 +23,18 @@ internal sealed class RangeMatcher : Matcher
     public static RangeMatcher Within(QueryContext context, Field field, GeoArea area) =>
         new(context, field, area.GetScoreRanges().ConvertAll(range => ((double)range.From, range.End - 1.0)), area);
 
-    /// <summary>Returns the names of the postings in a section, in order.</summary>
-    public IEnumerable<KeyRange> GetRanges(Section section)
-    {
-        var head = PostingName.Of(section, Field);
-        return _ranges.Select(range => new KeyRange(
-            PostingName.WithNumber(head, Score.ToSortable(range.Min)),
-            PostingName.WithNumber(head, Score.ToSortable(range.Max) + 1)));
-    }
+    /// <summary>Returns those of the postings after a head that are in the range, which must be no circle.</summary>
+    public NumberOrder GetOrder(byte[] head) =>
+        new(_ranges is [var range] ? GetNames(head, range) : new KeyRange(head, head), head.Length + Score.Bytes);
+
+    public override NumberOrder? FindOrder(Field field) =>
+        _area is null && field.Number == Field.Number ? GetOrder(PostingName.Of(Section.Numbers, Field)) : null;
 
     public override long Estimate(long limit) =>
         Math.Min(limit, Count(Section.Numbers, limit) + Count(Section.SeveralNumbers, limit));
 
     public override long? Count() =>
-        _area is null && Count(Section.SeveralNumbers, limit: 1) == 0 ? Count(Section.Numbers, long.MaxValue) : null;
+        _area is null && !_context.HasSeveralNumbers(Field) ? Count(Section.Numbers, long.MaxValue) : null;
 
     public override IEnumerable<Candidate> Enumerate()
     {
@@ -76,6 +74,13 @@ internal sealed class RangeMatcher : Matcher
 
         return _context.ReadValues(candidate.Key, document => document.ReadNumbers(Field)).Exists(Contains);
     }
+
+    private static KeyRange GetNames(byte[] head, (double Min, double Max) range) => new(
+        PostingName.WithNumber(head, Score.ToSortable(range.Min)),
+        PostingName.WithNumber(head, Score.ToSortable(range.Max) + 1));
+
+    private List<KeyRange> GetRanges(Section section) =>
+        _ranges.ConvertAll(range => GetNames(PostingName.Of(section, Field), range));
 
     private bool Contains(double number)
     {

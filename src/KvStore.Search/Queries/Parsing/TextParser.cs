@@ -65,7 +65,11 @@ internal sealed class TextParser(QueryReader reader)
     {
         [] => null,
         [var only] => only,
-        _ when slop is null && !isInOrder => new AndMatcher(_context.Meter, parts),
+        _ when slop is null && !isInOrder => TagRangeMatcher.Combine(_context, parts) switch
+        {
+            [var only] => only,
+            var combined => new AndMatcher(_context.Meter, combined),
+        },
         _ => new ProximityMatcher(_context.Meter, parts, slop ?? int.MaxValue, isInOrder),
     };
 

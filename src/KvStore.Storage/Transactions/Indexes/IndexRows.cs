@@ -54,6 +54,11 @@ public sealed class IndexRows
         return new IndexRows(txn, index, txn.ObserveKeyspace().Position.Index);
     }
 
+    /// <summary>Opens, in the same way, the other indexes that cover a key.</summary>
+    public IEnumerable<IndexRows> OpenOthers(ReadOnlyMemory<byte> key) => _txn.Catalog.Indexes
+        .Where(other => other.Id != _index.Id && other.Covers(_index.Namespace, key.Span))
+        .Select(other => _scratch is null ? OpenForWriting(_txn, other) : OpenForQuery(_txn, other));
+
     /// <summary>For a query: opens a tree as of the <see cref="Version"/>, without any uncommitted writes.</summary>
     public OrderedRows OpenLogged(IndexTree tree) => new(_txn, GetId(tree), Version) { IsScratch = true };
 

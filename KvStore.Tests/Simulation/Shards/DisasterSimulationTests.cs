@@ -8,10 +8,10 @@ public sealed class DisasterSimulationTests
     /// <summary>The bugs of recovery, each with what the oracle reports, and a seed that shows it.</summary>
     internal static readonly Dictionary<InjectedBug, (string Pattern, int Seed)> Violations = new()
     {
-        [InjectedBug.RestoreKeepsGeneration] = ("^Durability: .* reverts slot", 108),
+        [InjectedBug.RestoreKeepsGeneration] = ("^Durability: .* reverts slot", 178),
         [InjectedBug.IgnoresGeneration] = ("^Single Owner: .* knows its successor", 1),
         [InjectedBug.IgnoresIncarnation] = ("^Single Owner: .* knows its successor", 1),
-        [InjectedBug.EmptyShardClaimsAll] = ("^(Single Owner: both|Durability: shard1.* empty)", 14),
+        [InjectedBug.EmptyShardClaimsAll] = ("^(Single Owner: both|Durability: shard1.* empty)", 35),
         [InjectedBug.SuccessorAnswersPull] = ("^Durability: .* deletes the only copy", 9),
         [InjectedBug.ServesEmptySlots] = ("^Durability: .* without the operator's consent", 1),
     };
@@ -41,11 +41,13 @@ public sealed class DisasterSimulationTests
 
     [Theory]
     [MemberData(nameof(Bugs))]
-    public async Task The_oracle_detects_the_bug(InjectedBug bug) =>
-        Assert.True(await MutantBuild.InvokeAsync<bool>(IsDetected, bug));
+    public async Task The_oracle_detects_the_bug(InjectedBug bug) => Assert.True(
+        await MutantBuild.InvokeAsync<bool>(IsDetected, bug),
+        $"Seed {Violations[bug].Seed} no longer shows it. Find one with: simulate --disasters --seed 1 --bug {bug}");
 
-    // A change of the code changes what a seed does, so the search goes on after it.
-    private static bool IsDetected(InjectedBug bug) => Enumerable.Range(Violations[bug].Seed, 1_000)
+    // A change of the code changes what a seed does, so the search goes on after it. It soon gives up, because a rare
+    // bug would add hundreds of seeds to every run of the tests.
+    private static bool IsDetected(InjectedBug bug) => Enumerable.Range(Violations[bug].Seed, 20)
         .Any(seed => Regex.IsMatch(Run(seed, bug).Failure ?? "", Violations[bug].Pattern));
 
     private static SimulationResult Run(int seed, InjectedBug bug) =>

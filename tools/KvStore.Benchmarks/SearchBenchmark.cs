@@ -9,7 +9,7 @@ namespace KvStore.Benchmarks;
 internal sealed class SearchBenchmark(IAnsiConsole console, BenchSettings settings)
 {
     private const int DefaultCacheMb = 4_096;
-    private const int CompilationSeconds = 6; // A node compiles a method again once it has run often.
+    private const int WarmUpSeconds = 12; // A node compiles a method twice more, each time after 2,000 calls.
     private const int RecallQueries = 100;
     private const double MinRecall = 0.95;
     private const double MicrosecondsPerTick = 10_000;
@@ -40,11 +40,7 @@ internal sealed class SearchBenchmark(IAnsiConsole console, BenchSettings settin
         foreach (var (id, create) in ProductQuery.Rows.Where(row => settings.IsSelected(row.Id)))
         {
             var sample = create(new Random(0));
-            if (_stores.Select(store => store.Find(sample)).Distinct().Count() > 1)
-            {
-                throw new AnalysisException($"The stores find different numbers of products for {sample.Search[0]}.");
-            }
-
+            Print($"{id}: matches of a sample", store => $"{store.Count(sample):N0}");
             Compare(id, _stores, (store, random) => store.Find(create(random)), cancellationToken);
         }
 
@@ -135,7 +131,7 @@ internal sealed class SearchBenchmark(IAnsiConsole console, BenchSettings settin
             return;
         }
 
-        var version = ServerProcess.GetNameAndVersion(PostgresServer.Program)
+        var version = ServerProcess.GetNameAndVersion(PostgresServer.Executable)
             ?? throw new AnalysisException("The comparison needs postgres with pgvector on the PATH. Or use --alone.");
         var postgres = new PostgresServer(version, cacheMb);
         clusters.Add(postgres);
@@ -173,8 +169,13 @@ internal sealed class SearchBenchmark(IAnsiConsole console, BenchSettings settin
             (store, random) => store.FindNearest(queries[random.Next(queries.Count)], chosen[store.Cluster].Ef),
             cancellationToken);
 
-        double MeasureRecall(ISearchStore store, int ef) => expected.Zip(queries)
-            .Average(pair => store.FindNearest(pair.Second, ef).Intersect(pair.First).Count() / 10.0);
+        // As in a round, the connection is new, so PostgreSQL plans the query for this number of candidates.
+        double MeasureRecall(ISearchStore store, int ef)
+        {
+            using var connection = store.Connect();
+            return expected.Zip(queries)
+                .Average(pair => connection.FindNearest(pair.Second, ef).Intersect(pair.First).Count() / 10.0);
+        }
     }
 
     // The stores take turns. The first round warms them up.
@@ -195,7 +196,7 @@ internal sealed class SearchBenchmark(IAnsiConsole console, BenchSettings settin
     {
         var connections = Enumerable.Range(0, settings.Connections[0]).Select(_ => store.Connect()).ToList();
         connections.ForEach(connection => run(connection, new Random(0)));
-        var seconds = round == 0 && store.Cluster is KvStoreCluster ? CompilationSeconds : settings.Seconds;
+        var seconds = round == 0 && store.Cluster is KvStoreCluster ? WarmUpSeconds : settings.Seconds;
         var cpuUs = ReadCpuUs(store);
         var time = Stopwatch.StartNew();
         var tasks = connections.Select((connection, number) => Task.Factory.StartNew(

@@ -21,8 +21,11 @@ internal interface ISearchStore : IDisposable
     /// <summary>Replaces a product, or its twin that no index covers.</summary>
     void Write(int number, SearchData.Product product, bool isIndexed);
 
-    /// <summary>Reads the first ten matches whole, and returns how many that were.</summary>
-    int Find(ProductQuery query);
+    /// <summary>Reads the first ten matches whole.</summary>
+    void Find(ProductQuery query);
+
+    /// <summary>Counts all matches.</summary>
+    int Count(ProductQuery query);
 
     /// <summary>Returns the numbers of the ten nearest vectors.</summary>
     /// <param name="ef">The number of candidates that the search of the graph keeps.</param>

@@ -73,8 +73,11 @@ internal sealed class PostgresSearchStore : ISearchStore
             + "ON CONFLICT (id) DO UPDATE SET category = $2, price = $3, title = $4",
         [number, product.Category, product.Price, product.Title]);
 
-    public int Find(ProductQuery query) =>
-        Query($"SELECT id, category, price, title FROM products WHERE {query.Sql} LIMIT 10", query.Parameters).Length;
+    public void Find(ProductQuery query) =>
+        Query($"SELECT id, category, price, title FROM products WHERE {query.Sql} LIMIT 10", query.Parameters);
+
+    public int Count(ProductQuery query) =>
+        Query($"SELECT id FROM products WHERE {query.Sql}", query.Parameters).Length;
 
     public int[] FindNearest(SearchData.NearestQuery query, int ef)
     {

@@ -7,7 +7,7 @@ namespace KvStore.Benchmarks.Search;
 /// <param name="memoryMb">Its shared buffers.</param>
 internal sealed class PostgresServer(string name, int memoryMb) : LocalCluster(name, followers: 0)
 {
-    public const string Program = "postgres";
+    public const string Executable = "postgres";
 
     public string ConnectionString => $"Host=127.0.0.1;Port={Nodes[0].Port};Username=postgres";
 
@@ -24,7 +24,7 @@ internal sealed class PostgresServer(string name, int memoryMb) : LocalCluster(n
         return new ServerProcess(
             directory,
             [
-                Program, "-D", data, "-p", $"{Nodes[0].Port}", "-k", "", $"--shared_buffers={memoryMb}MB",
+                Executable, "-D", data, "-p", $"{Nodes[0].Port}", "-k", "", $"--shared_buffers={memoryMb}MB",
                 "--maintenance_work_mem=1GB", "--max_wal_size=4GB", "--random_page_cost=1.1", "--jit=off",
                 "--max_parallel_workers_per_gather=0", "--dynamic_shared_memory_type=mmap",
             ]);

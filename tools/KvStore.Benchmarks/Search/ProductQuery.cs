@@ -39,6 +39,6 @@ internal sealed record ProductQuery(string[] Search, string Sql, params object[]
 
     private static ProductQuery Text(string words) => new(
         [words],
-        "words @@ to_tsquery('english', $1) ORDER BY ts_rank(words, to_tsquery('english', $1)) DESC",
+        "words @@ to_tsquery('english', $1) ORDER BY ts_rank(words, (SELECT to_tsquery('english', $1))) DESC",
         words.Replace(" ", " & ").Replace("*", ":*"));
 }

@@ -45,8 +45,10 @@ internal sealed class RedisSearchStore(LocalCluster cluster) : ISearchStore
     public void Write(int number, SearchData.Product product, bool isIndexed) =>
         Execute(CreateWrite(number, product, isIndexed));
 
-    public int Find(ProductQuery query) => Execute(["FT.SEARCH", "products", .. query.Search])
-        .Count(text => text.StartsWith("product:", StringComparison.Ordinal));
+    public void Find(ProductQuery query) => Execute(["FT.SEARCH", "products", .. query.Search]);
+
+    public int Count(ProductQuery query) =>
+        int.Parse(Execute(["FT.SEARCH", "products", .. query.Search])[0].AsSpan(1), CultureInfo.InvariantCulture);
 
     public int[] FindNearest(SearchData.NearestQuery query, int ef)
     {

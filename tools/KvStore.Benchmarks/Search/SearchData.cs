@@ -1,3 +1,4 @@
+using System.IO.Hashing;
 using System.Numerics.Tensors;
 
 namespace KvStore.Benchmarks.Search;
@@ -29,7 +30,7 @@ internal sealed class SearchData(int productCount)
 
     public static Product CreateProduct(int seed)
     {
-        var random = new Random(seed);
+        var random = CreateRandom(seed);
         var ranks = Enumerable.Range(0, WordsPerTitle).Select(_ => (int)Math.Pow(Vocabulary, random.NextDouble()));
         var title = string.Join(' ', ranks.Select(GetWord));
         return new Product($"c{random.Next(Categories)}", random.Next(100 * MaxPrice) / 100.0, title);
@@ -38,7 +39,7 @@ internal sealed class SearchData(int productCount)
     /// <summary>Returns a vector of length 1 in one of the clusters.</summary>
     public static float[] CreateVector(int seed)
     {
-        var random = new Random(seed);
+        var random = CreateRandom(seed);
         var vector = CreateNoise(1, Dimensions, random.Next())[0];
         foreach (var (center, direction) in Centers[random.Next(Clusters)].Zip(Directions))
         {
@@ -57,6 +58,9 @@ internal sealed class SearchData(int productCount)
             .OrderByDescending(number => TensorPrimitives.Dot(query.Vector, Vectors[number]))
             .Take(10),
     ];
+
+    // The numbers of consecutive seeds would lie on a lattice.
+    private static Random CreateRandom(int seed) => new((int)XxHash32.HashToUInt32(BitConverter.GetBytes(seed)));
 
     private static float[][] CreateNoise(int count, int length, int seed)
     {

@@ -72,7 +72,7 @@ public sealed class IndexTests
         using var store = new CommandHarness();
         store.Given(Create, "HSET p:1 m 1", "FT.ALTER i SKIPINITIALSCAN SCHEMA ADD m NUMERIC", "HSET p:2 m 2");
 
-        Assert.Equal(("p:2 p:1", "p:1"), (store.Find("*", "SORTBY m"), store.Find("-@m:[0 5] @t:{x}|-@m:[0 5]")));
+        Assert.Equal(("p:2 p:1", "p:1"), (store.Find("*", "SORTBY m"), store.Find("-@m:[0 5]")));
     }
 
     [Fact]
@@ -219,6 +219,19 @@ public sealed class IndexTests
         Assert.Empty(store.GetIndexRows());
         Assert.Equal(["i0", "i1"], found);
         Assert.Contains("in all of its indexes", errors);
+    }
+
+    [Fact]
+    public void A_large_text_can_move_to_the_field_of_an_earlier_index()
+    {
+        using var store = new CommandHarness();
+        var key = new string('k', 60_000);
+        var words = string.Join(' ', Enumerable.Range(0, 300)); // They take more than half of the limit.
+        store.Given("FT.CREATE i SCHEMA a TEXT", "FT.CREATE j SCHEMA b TEXT", $"HSET {key} b \"{words}\"");
+
+        store.Execute("HSET", key, "a", words, "b", "none");
+
+        Assert.Equal("*1 :1", store.RunLine("FT.SEARCH i 7 LIMIT 0 0"));
     }
 
     [Fact]

@@ -189,6 +189,19 @@ public sealed class QueryTests
     }
 
     [Theory]
+    [InlineData("covid-19")]
+    [InlineData("ковид-19")]
+    [InlineData("café-2")]
+    public void A_hyphen_between_a_word_and_a_number_is_no_negation(string text)
+    {
+        using var store = new CommandHarness();
+        store.Given("FT.CREATE i SCHEMA t TEXT");
+        store.Execute("HSET", "a", "t", text);
+
+        Assert.Equal("a", store.Find(text));
+    }
+
+    [Theory]
     [InlineData("@tags:{3}", "ASC", "*3 :2000 $2 k3 $3 k13")]
     [InlineData("@tags:{3} @n:[-inf (10003]", "DESC", "*3 :1000 $5 k9993 $5 k9983")]
     [InlineData("@tags:{3} @n:[2 1]", "ASC", "*1 :0")]

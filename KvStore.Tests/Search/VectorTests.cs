@@ -73,7 +73,7 @@ public sealed class VectorTests
     [InlineData("COSINE", 1, 30)]
     public void Sketches_change_no_exact_result_and_do_not_mislead_the_graph(string metric, float scale, float offset)
     {
-        const int Length = 64;
+        const int Length = 70;
         using var store = new CommandHarness(cacheBytes: 64 << 20);
         using var uncopied = new CommandHarness(cacheBytes: 200 << 10);
         byte[][][] writes = [.. Enumerable.Range(0, 1_000).Select(number => CreateWrite(number, CreateLongVector()))];

@@ -15,7 +15,7 @@ public sealed class SearchEngine(KeySource store, TimeProvider time) : IIndexer,
     internal Cursors Cursors { get; } = new(time);
 
     /// <inheritdoc/>
-    public void Update(Transaction txn, StoredIndex index, ReadOnlyMemory<byte> key, bool mayHaveStoredRows) =>
+    public bool Update(Transaction txn, StoredIndex index, ReadOnlyMemory<byte> key, bool mayHaveStoredRows) =>
         IndexWriter.Update(txn, index, key, mayHaveStoredRows);
 
     /// <summary>Frees idle cursors, and the vectors of deleted indexes. One thread must call it now and then.</summary>

@@ -6,7 +6,7 @@ namespace KvStore.Search;
 internal static class IndexCommands
 {
     // Every write of a key looks at all indexes, and every node decodes them whenever the catalog changes.
-    private const int MaxIndexes = 1_000;
+    private const int MaxIndexes = 500; // Even the longest key must be deleted from all in one write.
     private const int MaxPrefixes = 4_000;
     private const int MaxDefinitionBytes = 1 << 20;
 

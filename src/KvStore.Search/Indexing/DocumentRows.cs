@@ -18,7 +18,7 @@ internal sealed class DocumentRows(StoredIndex index, Document document, List<Ro
     /// <summary>The limit on a tag or a word. RocksDB copies the names of rows into its indexes.</summary>
     public const int MaxTermBytes = 64 << 10;
 
-    // So much is allowed in each index without a look at the others. With the most indexes, that doubles the limit.
+    // So much is allowed in each index without a look at the others. All indexes together add 16 MiB at most.
     private const int UncheckedBytes = 32 << 10;
     private const int RowOverheadBytes = 64;
     private const int MaxOrderedBytes = 512;
@@ -36,9 +36,13 @@ internal sealed class DocumentRows(StoredIndex index, Document document, List<Ro
     private long _bytes; // Of the groups, and of the rows of the next one.
     private long _groupedBytes;
     private long? _bytesElsewhere;
+    private bool _isBeyondLimit;
 
     /// <summary>Returns the size of the document's rows in the other indexes.</summary>
     public Func<long> MeasureElsewhere { get; init; } = static () => 0;
+
+    /// <summary>Whether the document has lacked room that its rows in other indexes take.</summary>
+    public bool IsCrowdedOut => _bytesElsewhere > 0 && _isBeyondLimit;
 
     /// <summary>Returns the groups, in the order of their numbers.</summary>
     public List<RowGroup> Derive()
@@ -315,6 +319,7 @@ internal sealed class DocumentRows(StoredIndex index, Document document, List<Ro
     {
         if (_bytes > UncheckedBytes && _bytes + (_bytesElsewhere ??= MeasureElsewhere()) > MaxBytes)
         {
+            _isBeyondLimit = true;
             throw new InvalidDocumentException($"The document needs more than {MaxBytes} bytes in all of its indexes");
         }
     }

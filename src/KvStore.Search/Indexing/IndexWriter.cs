@@ -7,14 +7,15 @@ internal static class IndexWriter
     private const int NanosecondsPerDeletion = 300;
 
     /// <inheritdoc cref="IIndexer.Update"/>
-    public static void Update(Transaction txn, StoredIndex index, ReadOnlyMemory<byte> key, bool mayHaveStoredRows)
+    public static bool Update(Transaction txn, StoredIndex index, ReadOnlyMemory<byte> key, bool mayHaveStoredRows)
     {
         var rows = IndexRows.OpenForWriting(txn, index);
-        Update(new Meter(txn), index, rows, key, Document.OpenStored, mayHaveStoredRows);
+        return Update(new Meter(txn), index, rows, key, Document.OpenStored, mayHaveStoredRows);
     }
 
     /// <summary>Makes the rows of a key those of its document, or deletes them if it has none.</summary>
-    public static void Update(
+    /// <inheritdoc cref="IIndexer.Update" path="/returns"/>
+    public static bool Update(
         Meter meter,
         StoredIndex index,
         IndexRows rows,
@@ -35,9 +36,10 @@ internal static class IndexWriter
         var listed = mayHaveStoredRows ? documents.Find(key.Span) : documents.FindWritten(key.Span);
         var previous = RowGroup.Decode(listed?.Value ?? default);
         txn.Budget.RemainingReadBytes = ExecutionBudget.MinLimitBytes;
-        var groups = document is null
-            ? []
-            : new DocumentRows(index, document, previous, meter) { MeasureElsewhere = MeasureElsewhere }.Derive();
+        var derived = document is null
+            ? null
+            : new DocumentRows(index, document, previous, meter) { MeasureElsewhere = MeasureElsewhere };
+        var groups = derived?.Derive() ?? [];
         txn.Budget.RemainingReadBytes = remainingReadBytes;
 
         var outdated = previous.FindAll(group => !groups.Contains(group));
@@ -70,6 +72,7 @@ internal static class IndexWriter
         }
 
         meter.ThrowIfTooLarge(); // Some of the writes have been dropped then.
+        return derived?.IsCrowdedOut != true;
 
         long MeasureElsewhere() => rows.OpenOthers(key)
             .SelectMany(other => RowGroup.Decode(other[IndexTree.Documents].Find(key.Span)?.Value ?? default))

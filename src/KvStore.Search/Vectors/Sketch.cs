@@ -1,3 +1,4 @@
+using System.Numerics;
 using System.Numerics.Tensors;
 using System.Runtime.InteropServices;
 
@@ -38,8 +39,26 @@ internal static class Sketch
     public static float Read(ReadOnlySpan<byte> sketch, Span<float> vector)
     {
         var header = MemoryMarshal.Cast<byte, float>(sketch[..HeaderBytes]);
-        TensorPrimitives.ConvertTruncating(MemoryMarshal.Cast<byte, sbyte>(sketch[HeaderBytes..]), vector);
-        TensorPrimitives.Multiply(vector, header[0], vector);
+        var bytes = MemoryMarshal.Cast<byte, sbyte>(sketch[HeaderBytes..]);
+        var factor = header[0];
+
+        // TensorPrimitives converts these one by one.
+        var blocks = MemoryMarshal.Cast<sbyte, Vector<sbyte>>(bytes);
+        var output = MemoryMarshal.Cast<float, Vector<float>>(vector);
+        for (var i = 0; i < blocks.Length; i++)
+        {
+            Vector.Widen(blocks[i], out var low, out var high);
+            output[4 * i] = Vector.ConvertToSingle(Vector.WidenLower(low)) * factor;
+            output[(4 * i) + 1] = Vector.ConvertToSingle(Vector.WidenUpper(low)) * factor;
+            output[(4 * i) + 2] = Vector.ConvertToSingle(Vector.WidenLower(high)) * factor;
+            output[(4 * i) + 3] = Vector.ConvertToSingle(Vector.WidenUpper(high)) * factor;
+        }
+
+        for (var i = blocks.Length * Vector<sbyte>.Count; i < bytes.Length; i++)
+        {
+            vector[i] = bytes[i] * factor;
+        }
+
         return header[1];
     }
 }

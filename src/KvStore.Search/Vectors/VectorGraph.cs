@@ -178,7 +178,9 @@ internal sealed class VectorGraph(VectorSlots slots)
                 probe.Prefetch(unvisited[..unvisitedCount], i);
                 maxDistances--;
                 meter?.Charge(_space.DistanceNanoseconds);
-                if (probe.Estimate(unvisited[i]) is var distance && distance < maxDistance)
+
+                // A distance that has overflowed is below no bound, but its slot must still be linked.
+                if (probe.Estimate(unvisited[i]) is var distance && (distance < maxDistance || results.Count < count))
                 {
                     candidates.Enqueue(unvisited[i], distance);
                 }

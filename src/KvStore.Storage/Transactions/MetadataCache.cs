@@ -39,7 +39,9 @@ internal struct MetadataCache
     /// <summary>Decodes metadata that the caller may modify. One command never gets the same object twice.</summary>
     public readonly CollectionMetadata Decode(ReadOnlySpan<byte> encoded)
     {
-        if (_slots is null || encoded.Length > MaxEncodedBytes || CollectionMetadata.ReadId(encoded) is not [.., var last])
+        if (_slots is null
+            || encoded.Length > MaxEncodedBytes
+            || CollectionMetadata.ReadId(encoded) is not [.., var last])
         {
             return CollectionMetadata.Parser.ParseFrom(encoded);
         }

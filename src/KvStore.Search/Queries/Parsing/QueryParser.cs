@@ -91,7 +91,8 @@ internal sealed class QueryParser
 
         return _cursor.Current;
 
-        bool FollowsWord() => _cursor.Position > 0 && char.IsLetterOrDigit(_cursor.Peek(-1));
+        bool FollowsWord() => _cursor.Position > 0
+            && (_cursor.Peek(-1) is '_' or >= '\x80' || char.IsAsciiLetterOrDigit(_cursor.Peek(-1)));
 
         bool IsAtSyntax() => _cursor.Current switch
         {

@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+
 namespace KvStore.Storage;
 
 /// <summary>
@@ -41,13 +43,23 @@ internal struct UnindexedKeys
             var key = StoredKey.Decode(storedKey);
             writes.TryFind(storedKey.Span, out var write);
             txn.SelectNamespace(StoredKey.GetNamespace(storedKey.Span));
+            List<StoredIndex>? crowdedOut = null;
             foreach (var index in txn.Catalog.Indexes)
             {
-                if (index.Covers(txn.Namespace, key.Span) && !txn.Budget.IsTooLarge)
+                if (index.Covers(txn.Namespace, key.Span) && !Update(index))
                 {
-                    indexer.Update(txn, index, key, mayHaveStoredRows: write.Replaced.Type == index.Type);
+                    (crowdedOut ??= []).Add(index);
                 }
             }
+
+            // The update of a later index can have made room.
+            foreach (var index in CollectionsMarshal.AsSpan(crowdedOut))
+            {
+                Update(index);
+            }
+
+            bool Update(StoredIndex index) => txn.Budget.IsTooLarge
+                || indexer.Update(txn, index, key, mayHaveStoredRows: write.Replaced.Type == index.Type);
         }
     }
 }

@@ -63,49 +63,6 @@ public sealed class VectorTests
         Assert.Equal(cacheBytes > 1 << 20, store.GetInfo("vector_index_sz_mb") != "$1 0");
     }
 
-    [Theory]
-    [InlineData("L2", 1, 0)]
-    [InlineData("L2", 1, 300)] // All vectors have nearly the same sketch.
-    [InlineData("L2", 1e18f, 0)]
-    [InlineData("IP", 50, 1)]
-    [InlineData("IP", 0.1f, 0)]
-    [InlineData("COSINE", 1, 0)]
-    [InlineData("COSINE", 1, 30)]
-    public void Sketches_change_no_exact_result_and_do_not_mislead_the_graph(string metric, float scale, float offset)
-    {
-        const int Length = 70;
-        using var store = new CommandHarness(cacheBytes: 64 << 20);
-        using var uncopied = new CommandHarness(cacheBytes: 200 << 10);
-        byte[][][] writes = [.. Enumerable.Range(0, 1_000).Select(number => CreateWrite(number, CreateLongVector()))];
-        foreach (var each in (CommandHarness[])[store, uncopied])
-        {
-            each.Given($"FT.CREATE i SCHEMA v VECTOR HNSW 6 TYPE FLOAT32 DIM {Length} DISTANCE_METRIC {metric}");
-            each.ExecuteTransaction([.. writes, CreateWrite(1_000, new float[Length])]);
-        }
-
-        Find(store, CreateLongVector(), "");
-        Link(store);
-        var found = 0;
-        for (var i = 0; i < 10; i++)
-        {
-            var query = CreateLongVector();
-            var exact = Find(uncopied, query, "");
-            Assert.Equal(exact, Find(store, query, "HYBRID_POLICY ADHOC_BF"));
-            found += Find(store, query, "EF_RUNTIME 30").Intersect(exact).Count();
-        }
-
-        Assert.Equal("$1 0", uncopied.GetInfo("vector_index_sz_mb"));
-        Assert.NotEqual("$1 0", store.GetInfo("vector_index_sz_mb"));
-        Assert.InRange(found, 90, 100);
-
-        float[] CreateLongVector() =>
-            [.. Enumerable.Range(0, Length).Select(i => offset + (scale * (_random.NextSingle() - 0.5f) / (i + 1)))];
-
-        static string[] Find(CommandHarness store, float[] query, string option) => SearchHarnessExtensions
-            .GetKeys(Search(store, $"*=>[KNN 10 @v $v {option}]", Encode(query), "NOCONTENT"))
-            .ToArray();
-    }
-
     [Fact]
     public void The_graph_finds_the_nearest_with_less_work_also_after_all_vectors_have_changed()
     {
@@ -122,6 +79,25 @@ public sealed class VectorTests
             Assert.InRange(Measure(store, groups: 2).Recall, 0.95, 1);
             Fill(store);
         }
+    }
+
+    [Fact]
+    public void A_first_vector_whose_distances_overflow_does_not_split_the_graph()
+    {
+        var slots = new VectorSlots(new(Dimensions, IsFloat64: false, "L2") { M = 16, EfConstruction = 16 });
+        var graph = new VectorGraph(slots);
+        float[][] vectors = [[1e20f, .. new float[Dimensions - 1]], CreateVector(), CreateVector(), CreateVector()];
+        foreach (var (number, vector) in vectors.Index())
+        {
+            Encode(vector).CopyTo(slots[slots.Add([(byte)number])]);
+            graph.OnFilled(number);
+            graph.TryLinkNext();
+        }
+
+        using var store = new CommandHarness();
+        var found = graph.Search(Encode(CreateVector()), count: 3, _ => true, 100, new Meter(store.BeginTransaction()));
+
+        Assert.Equal([1, 2, 3], found!.Select(item => item.Slot).Order());
     }
 
     [Fact]

@@ -10,7 +10,7 @@ internal sealed record VectorSpace(int Dimensions, bool IsFloat64, string Metric
 {
     public const int MaxDimensions = 32_768;
 
-    public bool IsL2 { get; } = Metric == "L2";
+    private readonly bool _isL2 = Metric == "L2";
 
     /// <summary>Whether the field is <c>HNSW</c>. A <c>FLAT</c> one is always searched exactly.</summary>
     public bool HasGraph { get; init; }
@@ -72,7 +72,7 @@ internal sealed record VectorSpace(int Dimensions, bool IsFloat64, string Metric
     {
         var left = MemoryMarshal.Cast<byte, T>(leftBytes);
         var right = MemoryMarshal.Cast<byte, T>(rightBytes);
-        return IsL2 ? SquareDistance(left, right) : T.One - TensorPrimitives.Dot(left, right);
+        return _isL2 ? SquareDistance(left, right) : T.One - TensorPrimitives.Dot(left, right);
     }
 
     // Squaring TensorPrimitives.Distance would round, and so miss a vector on the edge of a range.

@@ -8,11 +8,10 @@ internal sealed class Neighbors(VectorQuery query, Meter meter)
 
     private readonly PriorityQueue<Neighbor, Neighbor> _nearest = new(FarthestFirst);
     private readonly HashSet<ReadOnlyMemory<byte>> _keys = new(KeyComparer.Instance);
+    private double _maxDistance = query.Radius;
 
-    /// <summary>The distance beyond which a vector cannot be among the results.</summary>
-    public double MaxDistance { get; private set; } = query.Radius;
-
-    public bool Wants(double distance) => distance <= MaxDistance;
+    /// <summary>Returns whether a vector at a distance could be among the results.</summary>
+    public bool Wants(double distance) => distance <= _maxDistance;
 
     /// <summary>Offers a document that has passed the filter. Offering it again changes nothing.</summary>
     public void Add(ReadOnlyMemory<byte> key, double distance)
@@ -36,7 +35,7 @@ internal sealed class Neighbors(VectorQuery query, Meter meter)
 
         if (_nearest.Count == query.Count && _nearest.TryPeek(out var farthest, out _))
         {
-            MaxDistance = farthest.Distance;
+            _maxDistance = farthest.Distance;
         }
     }
 

@@ -213,7 +213,7 @@ internal sealed class VectorCopy(Field field, KeySource store) : IDisposable
         else if (found is null || !Slots[found.Value].SequenceEqual(bytes.Span))
         {
             var slot = found ?? Slots.Add(key.ToArray());
-            Slots.Fill(slot, bytes.Span);
+            bytes.Span.CopyTo(Slots[slot]);
             Graph ??= Slots.Space.HasGraph ? new VectorGraph(Slots) : null;
             Graph?.OnFilled(slot);
             Borrow(Slots.Bytes + (Graph?.Bytes ?? 0));

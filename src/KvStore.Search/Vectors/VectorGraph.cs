@@ -64,13 +64,13 @@ internal sealed class VectorGraph(VectorSlots slots)
         }
 
         var top = GetTopLevel(slot);
-        var probe = new Probe(slots, slots[slot].ToArray(), usesSketches: false);
-        var start = _entry < 0 ? -1 : Descend(probe, top);
+        var vector = slots[slot];
+        var start = _entry < 0 ? -1 : Descend(vector, top);
         var entryTop = _entry < 0 ? -1 : GetTopLevel(_entry);
         for (var level = Math.Min(top, entryTop); level >= 0; level--)
         {
             var ef = Math.Max(_space.EfConstruction, _space.M);
-            var found = SearchLevel(probe, start, level, ef, other => other != slot, long.MaxValue, meter: null)!;
+            var found = SearchLevel(vector, start, level, ef, other => other != slot, long.MaxValue, meter: null)!;
             Bypass(slot, level);
             var chosen = Choose(found, _space.M);
             SetLinks(slot, level, chosen);
@@ -88,13 +88,13 @@ internal sealed class VectorGraph(VectorSlots slots)
         return true;
     }
 
-    /// <summary>Finds the nearest slots that are accepted, nearest first, with estimates of their distances.</summary>
+    /// <summary>Finds the nearest slots that are accepted, nearest first.</summary>
     /// <param name="count">How many to find. The more, the fewer of the nearest are missed.</param>
     /// <returns>Null if that takes more than <paramref name="maxDistances"/>.</returns>
     public List<(double Distance, int Slot)>? Search(
-        Probe probe, int count, Func<int, bool> isAccepted, long maxDistances, Meter meter) => _entry < 0
+        ReadOnlySpan<byte> vector, int count, Func<int, bool> isAccepted, long maxDistances, Meter meter) => _entry < 0
         ? []
-        : SearchLevel(probe, Descend(probe, level: 0), level: 0, count, isAccepted, maxDistances, meter);
+        : SearchLevel(vector, Descend(vector, level: 0), level: 0, count, isAccepted, maxDistances, meter);
 
     private int GetOffset(int level) => level == 0 ? 0 : _space.M + (level * (_space.M + 1));
 
@@ -120,19 +120,19 @@ internal sealed class VectorGraph(VectorSlots slots)
     private double Distance(int left, int right) => _space.Distance(slots[left], slots[right]);
 
     // Walks to ever nearer slots on each level above the given one.
-    private int Descend(Probe probe, int level)
+    private int Descend(ReadOnlySpan<byte> vector, int level)
     {
         var nearest = _entry;
-        var nearestDistance = probe.Estimate(nearest);
+        var nearestDistance = _space.Distance(vector, slots[nearest]);
         for (var above = GetTopLevel(nearest); above > level;)
         {
             var from = nearest;
             var neighbors = GetLinks(from, above);
             for (var i = 0; i < neighbors.Length; i++)
             {
-                probe.Prefetch(neighbors, i);
+                slots.Prefetch(neighbors, i);
                 var neighbor = neighbors[i];
-                if (probe.Estimate(neighbor) is var distance && distance < nearestDistance)
+                if (_space.Distance(vector, slots[neighbor]) is var distance && distance < nearestDistance)
                 {
                     nearest = neighbor;
                     nearestDistance = distance;
@@ -146,7 +146,7 @@ internal sealed class VectorGraph(VectorSlots slots)
     }
 
     private List<(double Distance, int Slot)>? SearchLevel(
-        Probe probe,
+        ReadOnlySpan<byte> vector,
         int start,
         int level,
         int count,
@@ -175,12 +175,11 @@ internal sealed class VectorGraph(VectorSlots slots)
 
             for (var i = 0; i < unvisitedCount; i++)
             {
-                probe.Prefetch(unvisited[..unvisitedCount], i);
+                slots.Prefetch(unvisited[..unvisitedCount], i);
                 maxDistances--;
                 meter?.Charge(_space.DistanceNanoseconds);
-
-                // A distance that has overflowed is below no bound, but its slot must still be linked.
-                if (probe.Estimate(unvisited[i]) is var distance && (distance < maxDistance || results.Count < count))
+                var distance = _space.Distance(vector, slots[unvisited[i]]);
+                if (distance < maxDistance || results.Count < count) // One that has overflowed is below no bound.
                 {
                     candidates.Enqueue(unvisited[i], distance);
                 }

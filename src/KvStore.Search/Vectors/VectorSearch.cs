@@ -82,7 +82,6 @@ internal sealed class VectorSearch(VectorQuery query, IndexRows rows, Meter mete
     private void SearchCopy(VectorCopy copy, HashSet<ReadOnlyMemory<byte>> changed)
     {
         var slots = copy.Slots;
-        var probe = new Probe(slots, query.Vector, usesSketches: true);
         Func<int, bool> isAccepted = IsAccepted;
         SearchRows(changed, query.Filter);
 
@@ -93,9 +92,9 @@ internal sealed class VectorSearch(VectorQuery query, IndexRows rows, Meter mete
         if (copy.Graph is { } graph && !query.IsExact && candidates > maxScanned && candidates > graph.UnlinkedCount)
         {
             var unlinked = graph.Unlinked;
-            if (SearchGraph(graph, probe, ef, candidates, isAccepted) is { } found)
+            if (SearchGraph(graph, ef, candidates, isAccepted) is { } found)
             {
-                Offer(found, isAccepted: null);
+                found.ForEach(item => _neighbors.Add(slots.GetKey(item.Slot), item.Distance));
                 Offer(unlinked, isAccepted);
                 return;
             }
@@ -128,10 +127,8 @@ internal sealed class VectorSearch(VectorQuery query, IndexRows rows, Meter mete
         {
             for (var i = 0; i < offered.Length; i++)
             {
-                probe.Prefetch(offered, i);
-                meter.Charge(query.Space.DistanceNanoseconds);
-                if (!probe.IsBeyond(offered[i], _neighbors.MaxDistance)
-                    && probe.Measure(offered[i]) is var distance
+                slots.Prefetch(offered, i);
+                if (Measure(slots[offered[i]]) is var distance
                     && _neighbors.Wants(distance)
                     && isAccepted?.Invoke(offered[i]) != false)
                 {
@@ -146,16 +143,19 @@ internal sealed class VectorSearch(VectorQuery query, IndexRows rows, Meter mete
     }
 
     // Returns null if comparing with every candidate would be faster, or if too few of them were reached.
-    private int[]? SearchGraph(VectorGraph graph, Probe probe, int ef, long maxDistances, Func<int, bool> isAccepted)
+    private List<(double Distance, int Slot)>? SearchGraph(
+        VectorGraph graph, int ef, long maxDistances, Func<int, bool> isAccepted)
     {
         // A range has been searched once the results reach beyond it.
         var reach = query.Count is null ? query.Radius * (1 + query.Epsilon) : double.NegativeInfinity;
-        for (; graph.Search(probe, ef, isAccepted, maxDistances, meter) is { } found && found.Count == ef; ef *= 4)
+        while (graph.Search(query.Vector, ef, isAccepted, maxDistances, meter) is { } found && found.Count == ef)
         {
-            if (probe.Measure(found[^1].Slot) > reach)
+            if (found[^1].Distance > reach)
             {
-                return [.. found.Select(item => item.Slot)];
+                return found;
             }
+
+            ef *= 4;
         }
 
         return null;

@@ -1,5 +1,6 @@
 using System.IO.Hashing;
-using System.Runtime.InteropServices;
+using System.Runtime.CompilerServices;
+using System.Runtime.Intrinsics.X86;
 
 namespace KvStore.Search;
 
@@ -8,13 +9,15 @@ namespace KvStore.Search;
 internal sealed class VectorSlots(VectorSpace space)
 {
     private const int MaxPageBytes = 256 << 10;
+    private const int CacheLineBytes = 64;
+    private const int MaxPrefetchedBytes = 2 << 10; // The processor goes on by itself from there.
+    private const int MaxStartedVectors = 32;
+    private const int PrefetchDistance = 2;
 
     private static readonly long Seed = Random.Shared.NextInt64();
 
     private readonly int _pageShift = int.Log2(Math.Max(1, MaxPageBytes / space.VectorBytes));
-    private readonly int _sketchBytes = Sketch.GetBytes(space);
     private readonly List<byte[]> _pages = [];
-    private readonly List<byte[]> _sketchPages = [];
     private readonly List<byte[]?> _keys = [];
     private readonly Dictionary<UInt128, int> _slotsByKey = [];
     private readonly Stack<int> _free = new();
@@ -27,25 +30,31 @@ internal sealed class VectorSlots(VectorSpace space)
 
     public int KeyCount => _slotsByKey.Count;
 
-    public bool HasSketches => _sketchBytes > 0;
+    public long Bytes =>
+        (((long)_pages.Count * space.VectorBytes) << _pageShift) + _keyBytes + (Count * (long)Meter.ItemBytes);
 
-    public long Bytes => (((long)_pages.Count * (space.VectorBytes + _sketchBytes)) << _pageShift)
-        + _keyBytes
-        + (Count * (long)Meter.ItemBytes);
-
-    public Span<byte> this[int slot] => GetItem(_pages, slot, space.VectorBytes);
+    public Span<byte> this[int slot] =>
+        _pages[slot >> _pageShift].AsSpan((slot & ((1 << _pageShift) - 1)) * space.VectorBytes, space.VectorBytes);
 
     /// <summary>Returns a hash that stands for a key, so that a lookup need not load the key to compare it.</summary>
     public static UInt128 Identify(ReadOnlyMemory<byte> key) => XxHash128.HashToUInt128(key.Span, Seed);
 
-    public Span<byte> GetSketch(int slot) => GetItem(_sketchPages, slot, _sketchBytes);
-
-    public void Fill(int slot, ReadOnlySpan<byte> vector)
+    /// <summary>Starts to load the vectors that are read next, so that the waits for main memory overlap.</summary>
+    /// <param name="position">That of the slot that is about to be read. Each must have its turn, in order.</param>
+    public void Prefetch(ReadOnlySpan<int> slots, int position)
     {
-        vector.CopyTo(this[slot]);
-        if (HasSketches)
+        if (position == 0)
         {
-            Sketch.Write(MemoryMarshal.Cast<byte, float>(this[slot]), GetSketch(slot));
+            foreach (var slot in slots[..Math.Min(slots.Length, MaxStartedVectors)])
+            {
+                Prefetch(this[slot], maxBytes: CacheLineBytes);
+            }
+        }
+
+        var end = Math.Min(slots.Length, position + PrefetchDistance + 1);
+        for (var i = position == 0 ? 0 : position + PrefetchDistance; i < end; i++)
+        {
+            Prefetch(this[slots[i]], MaxPrefetchedBytes);
         }
     }
 
@@ -67,7 +76,7 @@ internal sealed class VectorSlots(VectorSpace space)
         return buffer[..count];
     }
 
-    /// <summary>Gives a key that has none a slot, which the caller must <see cref="Fill"/>.</summary>
+    /// <summary>Gives a key that has none a slot, which the caller fills.</summary>
     public int Add(byte[] key)
     {
         if (!_free.TryPop(out var slot))
@@ -77,7 +86,6 @@ internal sealed class VectorSlots(VectorSpace space)
             if (slot >> _pageShift == _pages.Count)
             {
                 _pages.Add(new byte[space.VectorBytes << _pageShift]);
-                _sketchPages.Add(new byte[_sketchBytes << _pageShift]);
             }
         }
 
@@ -96,6 +104,11 @@ internal sealed class VectorSlots(VectorSpace space)
         _free.Push(slot);
     }
 
-    private Span<byte> GetItem(List<byte[]> pages, int slot, int bytes) =>
-        pages[slot >> _pageShift].AsSpan((slot & ((1 << _pageShift) - 1)) * bytes, bytes);
+    private static unsafe void Prefetch(ReadOnlySpan<byte> vector, int maxBytes)
+    {
+        for (var i = 0; Sse.IsSupported && i < Math.Min(vector.Length, maxBytes); i += CacheLineBytes)
+        {
+            Sse.Prefetch1(Unsafe.AsPointer(in vector[i]));
+        }
+    }
 }

@@ -249,6 +249,23 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
         Assert.Equal("$1 2", await ExecuteOnTargetAsync("GET n"));
     }
 
+    [Theory]
+    [InlineData("FLUSHALL", ":0")]
+    [InlineData("FLUSHDB", ":0")]
+    [InlineData("SWAPDB 0 1", ":0")]
+    [InlineData("FT.CREATE old SCHEMA t TAG", ":1")]
+    [InlineData("FT.DROPINDEX own", ":1")]
+    public async Task A_streamed_write_leaves_the_search_indexes_of_the_target(string write, string keyCount)
+    {
+        await ExecuteOnTargetAsync("FT.CREATE own SCHEMA t TAG");
+        await ExecuteOnTargetAsync("HSET k t x");
+
+        await ForwardAsync(Leader, write);
+
+        Assert.Equal("*1 $3 own", await ExecuteOnTargetAsync("FT._LIST"));
+        Assert.Equal(keyCount, await ExecuteOnTargetAsync("DBSIZE"));
+    }
+
     [Fact]
     public async Task A_batch_of_streamed_writes_that_fails_as_a_whole_is_split()
     {

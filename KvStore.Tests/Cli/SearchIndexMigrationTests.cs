@@ -61,6 +61,19 @@ public sealed class SearchIndexMigrationTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task An_index_whose_name_the_target_has_is_to_be_compared()
+    {
+        await using var target = await TestCluster.StartAsync(new() { Size = 1 });
+        await RunAsync(target.Leader.RedisPort, "FT.CREATE books SCHEMA other TAG");
+
+        var result = await KvStoreCli.RunAsync(
+            "export", "--node", _source.Leader.Url, "--once", "--to", $"127.0.0.1:{target.Leader.RedisPort}");
+
+        Assert.Contains("'books'; the target has one of that name", result.AssertSuccess().Output);
+        Assert.Equal(Commands[2..], GetCommands(result));
+    }
+
+    [Fact]
     public async Task Only_the_indexes_of_the_copied_database_are_listed_under_its_new_number()
     {
         await using var target = await TestCluster.StartAsync(new() { Size = 1 });

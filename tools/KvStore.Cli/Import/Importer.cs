@@ -64,6 +64,11 @@ internal sealed class Importer(
             context.Error.WriteLine($"Not importing {omitted}.");
         }
 
+        if (target.HasSlots && ReadIndexes(source) is [_, ..])
+        {
+            context.WriteWarnings("The source has search indexes, which a KvStore with shards cannot have.");
+        }
+
         ReportSkipped(ServerConfiguration.DescribeUncopied(source, target, cancellationToken));
         var keyCount = CountCopied(sizes);
         using var replication = TryStartReplication(source);
@@ -122,6 +127,12 @@ internal sealed class Importer(
         return KeyReader.ReadDatabaseSizes(client);
     }
 
+    private static List<IndexDefinition>? ReadIndexes(RedisEndpoint source)
+    {
+        using var client = new RespClient(source);
+        return SearchIndexes.Read(client);
+    }
+
     // Passes the keys through, and counts those of each database.
     private static IEnumerable<RdbKey> Count(IEnumerable<RdbKey> keys, SortedDictionary<int, long> sizes)
     {
@@ -146,8 +157,7 @@ internal sealed class Importer(
 
     private void ReportIndexes(RedisEndpoint source)
     {
-        using var client = new RespClient(source);
-        if (SearchIndexes.Read(client) is { } indexes)
+        if (ReadIndexes(source) is { } indexes)
         {
             _copier.ReportIndexes(indexes);
         }

@@ -163,11 +163,23 @@ internal sealed class KeyCopier(
     /// <summary>Lists the search indexes of the copied databases as skipped, with their commands if known.</summary>
     public void ReportIndexes(IEnumerable<IndexDefinition> indexes)
     {
-        var skipped = indexes.Where(index => IsCopied(index.Database)).ToList();
-        _indexCommands.AddRange(SearchIndexes.FormatCommands(skipped, source => databases.ToTarget(source)!.Value));
-        ReportSkipped(skipped.Select(index => new ReportItem(
-            index.Database,
-            $"the search index '{Encoding.UTF8.GetString(index.Name.Span)}'; create it on the target with FT.CREATE")));
+        var byPresence = indexes.Where(index => IsCopied(index.Database)).ToLookup(IsInTarget);
+        _indexCommands.AddRange(SearchIndexes.FormatCommands(byPresence[false], ToTarget));
+        Report(byPresence[false], "create it on the target with FT.CREATE");
+        Report(byPresence[true], "the target has one of that name, so compare the two with FT.INFO");
+
+        int ToTarget(int source) => databases.ToTarget(source)!.Value;
+
+        bool IsInTarget(IndexDefinition index)
+        {
+            using var connection = new TargetConnection(target.Shards[0], cancellationToken);
+            connection.Database = ToTarget(index.Database);
+            return connection.Send(RespClient.Command("FT.INFO", index.Name))[0].Kind != ReplyKind.Error;
+        }
+
+        void Report(IEnumerable<IndexDefinition> skipped, string advice) => ReportSkipped(skipped.Select(index =>
+            new ReportItem(
+                index.Database, $"the search index '{Encoding.UTF8.GetString(index.Name.Span)}'; {advice}")));
     }
 
     /// <summary>Ends the verification.</summary>

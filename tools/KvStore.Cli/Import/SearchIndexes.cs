@@ -11,7 +11,7 @@ internal static class SearchIndexes
         SearchValues.Create("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-.:"u8);
 
     /// <summary>Returns the indexes of all databases. Only KvStore tells their arguments and aliases.</summary>
-    /// <returns>Null if the user may not list them.</returns>
+    /// <returns>Null if the server does not list them, as to a user who may not ask.</returns>
     /// <exception cref="IOException">The server is unavailable.</exception>
     public static List<IndexDefinition>? Read(RespClient client)
     {
@@ -27,10 +27,9 @@ internal static class SearchIndexes
                 continue;
             }
 
-            // A server without search does not know the command.
-            var names = client.Execute("FT._LIST");
-            mayList = names.Kind != ReplyKind.Error || !names.ToText().StartsWith("NOPERM", StringComparison.Ordinal);
-            foreach (var name in names.Items ?? [])
+            var names = GetNames(client.Execute("FT._LIST"));
+            mayList = names is not null;
+            foreach (var name in names ?? [])
             {
                 var info = isKvStore ? client.ExecuteAll(RespClient.Command("FT.INFO", name.Text))[0] : Reply.Null;
                 indexes.Add(new(database, name.Text, GetList(info, "create_arguments"), GetList(info, "aliases")));
@@ -44,6 +43,10 @@ internal static class SearchIndexes
 
         return mayList ? indexes : null;
     }
+
+    /// <summary>Returns the names in a reply to <c>FT._LIST</c>, or null if it does not tell.</summary>
+    public static Reply[]? GetNames(Reply reply) =>
+        reply.Items ?? (reply.ToText().StartsWith("ERR unknown command", StringComparison.Ordinal) ? [] : null);
 
     /// <summary>Returns the lines for the prompt of <c>redis-cli</c> that create the indexes with arguments.</summary>
     /// <param name="toTarget">Returns the target's number for a database.</param>

@@ -80,6 +80,9 @@ internal sealed class WriteForwarder(
             case "DEL" or "UNLINK" or "HDEL" or "PUBLISH" or "SPUBLISH" when _selected is { } database:
                 Append(database, command);
                 break;
+            case var name when name.TrimStart('_').StartsWith("FT.", StringComparison.Ordinal):
+                CountWrite(); // Search indexes are not imported, but some of these commands also write keys.
+                break;
             case var _ when _selected is { } database:
                 CountWrite();
                 Append(database, command);
@@ -175,7 +178,7 @@ internal sealed class WriteForwarder(
         }
 
         CountWrite();
-        if (first is not null && second is not null && !target.HasSlots)
+        if (first is { } one && second is { } other && !target.HasSlots && !MayHaveIndex(one) && !MayHaveIndex(other))
         {
             SendBatch();
             Append(database: 0, RespClient.Command($"SWAPDB {first} {second}"));
@@ -197,26 +200,29 @@ internal sealed class WriteForwarder(
         {
             Clear(databases.ToTarget(source)!.Value);
         }
-        else if (!TryFlush(database: 0, "FLUSHALL"))
+        else
         {
             var keyspaces = ExecuteOnAll(database: 0, RespClient.Command("INFO keyspace"));
             foreach (var database in keyspaces.SelectMany(info => KeyReader.ParseDatabaseSizes(info).Keys).Distinct())
             {
-                DeleteKeys(database);
+                Clear(database);
             }
         }
     }
 
     private void Clear(int database)
     {
-        if (!TryFlush(database, "FLUSHDB"))
+        if (SourceMaster is not null
+            || MayHaveIndex(database)
+            || ExecuteOnAll(database, RespClient.Command("FLUSHDB")).Exists(reply => reply.Kind == ReplyKind.Error))
         {
             DeleteKeys(database);
         }
     }
 
-    private bool TryFlush(int database, string command) => SourceMaster is null
-        && ExecuteOnAll(database, RespClient.Command(command)).TrueForAll(reply => reply.Kind != ReplyKind.Error);
+    // The target's search indexes are the user's own, and a flush or a swap would take them along.
+    private bool MayHaveIndex(int database) => !target.HasSlots
+        && SearchIndexes.GetNames(ExecuteOnAll(database, RespClient.Command("FT._LIST"))[0]) is not [];
 
     // A cluster may refuse to flush (ALLOW_FLUSH), but must not keep the keys that the source has deleted.
     private void DeleteKeys(int database)

@@ -27,6 +27,17 @@ public sealed partial class SearchTests(ShopFixture shop) : IClassFixture<ShopFi
         Assert.Equal("Mint tea", await SearchAsync("mint", "drinks"));
     }
 
+    [Fact]
+    public async Task A_missing_index_is_created_again_without_undoing_changes()
+    {
+        Assert.Equal("Green tea", await SearchAsync("green", ""));
+
+        await shop.Redis.GetDatabase().HashSetAsync("product:0", "name", "Green tea in bags");
+        await shop.Redis.GetDatabase().ExecuteAsync("FT.DROPINDEX", "products");
+
+        Assert.Equal("Green tea in bags", await SearchAsync("green", ""));
+    }
+
     [GeneratedRegex("(?<=<li>)[^:]+")]
     private static partial Regex ProductNameRegex();
 

@@ -9,6 +9,7 @@ internal sealed class Catalog(IConnectionMultiplexer redis)
 {
     private const string Index = "products";
     private const string KeyPrefix = "product:";
+    private const string FilledKey = "catalog-filled";
 
     private static readonly Product[] FirstProducts =
     [
@@ -50,13 +51,18 @@ internal sealed class Catalog(IConnectionMultiplexer redis)
     // The index comes last, so whoever finds it also finds all products.
     private async Task CreateAsync()
     {
+        // Only a new store is filled. One that has merely lost its index, as in an import, keeps its products.
+        var transaction = _database.CreateTransaction();
+        transaction.AddCondition(Condition.KeyNotExists(FilledKey));
+        _ = transaction.StringSetAsync(FilledKey, true);
         foreach (var (number, product) in FirstProducts.Index())
         {
-            await _database.HashSetAsync(
+            _ = transaction.HashSetAsync(
                 $"{KeyPrefix}{number}",
                 [new("name", product.Name), new("category", product.Category), new("price", (double)product.Price)]);
         }
 
+        await transaction.ExecuteAsync();
         try
         {
             var schema = new Schema().AddTextField("name").AddTagField("category").AddNumericField("price");

@@ -15,7 +15,7 @@ internal static class SearchRepliesCommand
 {
     public const string Arguments = "FOLDER";
 
-    private const double MinMatchingPercent = 98;
+    private const double MinMatchingPercent = 99.7;
     private const int ExamplesPerKind = 2;
     private const int MaxExampleLength = 300;
 

@@ -40,8 +40,8 @@ internal static class ObjectMapping
         {
             using (redis)
             {
-                // Until the client is connected to the new leader, it sends search commands to a follower.
-                Assert.False(await Eventually.SucceedsAsync(() => provider.Connection.CreateIndexAsync(typeof(T))));
+                Assert.False(
+                    await target.WriteAfterFailoverAsync(() => provider.Connection.CreateIndexAsync(typeof(T))));
                 await VerifyAsync();
                 await VerifyUpdatesAsync<T>(provider);
 

@@ -37,8 +37,7 @@ internal static class Searches
         {
             using (redis)
             {
-                // Until the client is connected to the new leader, it sends search commands to a follower.
-                Assert.True(await Eventually.SucceedsAsync(() => search.AliasUpdateAsync($"{alias}-2", index)));
+                Assert.True(await target.WriteAfterFailoverAsync(() => search.AliasUpdateAsync($"{alias}-2", index)));
                 Assert.Equal(index, (await search.InfoAsync($"{alias}-2")).IndexName);
                 await VerifyAsync();
 

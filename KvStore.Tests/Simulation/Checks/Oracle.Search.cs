@@ -12,7 +12,12 @@ internal sealed partial class Oracle
         _pendingResponseChecks.Enqueue(() =>
         {
             // A query is as of one entry, so it must not be older than any write that a client knows of.
-            var knownIndex = read.Reply.Kind == ReplyKind.Error ? 0 : knowledge.HighestIndex;
+            var knownIndex = knowledge.HighestIndex;
+            if (read.Reply.Kind == ReplyKind.Error && IsCommitted(position) && position.Index < knownIndex)
+            {
+                position = GetCommittedPosition(knownIndex); // It has read only the catalog, which must be the same.
+            }
+
             if (!IsCommitted(position) || position.Index < knownIndex)
             {
                 Fail($"Linearizability: {read} is at {position}, which is uncommitted or misses entry {knownIndex}.");

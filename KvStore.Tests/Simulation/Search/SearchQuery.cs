@@ -44,8 +44,9 @@ internal sealed record SearchQuery(
 
     /// <summary>Returns null if a result is right for some documents, and otherwise what it should have been.</summary>
     /// <param name="found">The keys in the result, each with its number.</param>
+    /// <param name="isSorted">Whether they are sorted by it. Otherwise vectors come nearest first.</param>
     public string? FindError(
-        IEnumerable<ExpectedDocument> documents, long nowMs, List<(string Key, string? Number)> found)
+        IEnumerable<ExpectedDocument> documents, long nowMs, List<(string Key, string? Number)> found, bool isSorted)
     {
         var matches = new Dictionary<(string Key, string? Number), double?>();
         foreach (var document in documents)
@@ -58,9 +59,10 @@ internal sealed record SearchQuery(
 
         // Any of the documents at one distance will do.
         var distances = matches.Values.Order().Take(NearestCount ?? int.MaxValue);
+        var foundDistances = found.Select(item => matches[item]);
         var isRight = found.TrueForAll(matches.ContainsKey)
             && found.Distinct().Count() == found.Count
-            && found.Select(item => matches[item]).Order().SequenceEqual(distances);
+            && (Field == "v" && !isSorted ? foundDistances : foundDistances.Order()).SequenceEqual(distances);
         return isRight ? null : $"the matches and their distances are [{string.Join(", ", matches)}]";
     }
 

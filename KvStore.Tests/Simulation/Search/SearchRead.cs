@@ -14,8 +14,8 @@ internal sealed record SearchRead(
 
     /// <summary>Returns the index that the command names, in some catalog.</summary>
     public static StoredIndex? FindIndex(DatabaseCatalog catalog, int database, string name) =>
-        catalog.Indexes.FirstOrDefault(
-            index => index.Namespace == catalog.GetNamespace(database) && index.Name.ToStringUtf8() == name);
+        catalog.Indexes.FirstOrDefault(index => index.Namespace == catalog.GetNamespace(database)
+            && index.Aliases.Append(index.Name).Any(each => each.ToStringUtf8() == name));
 
     /// <summary>Returns null if the reply is right for the documents of the index, and otherwise why not.</summary>
     public string? FindError(IEnumerable<ExpectedDocument> documents)
@@ -36,7 +36,7 @@ internal sealed record SearchRead(
         var numbers = found.ConvertAll(item => item.Item2 ?? "none"); // Each has one digit, and none comes last.
         var error = items[0].Number != found.Count ? "its count is wrong"
             : IsSorted && !numbers.SequenceEqual(numbers.Order(StringComparer.Ordinal)) ? "its order is wrong"
-            : Query.FindError(documents, ReadAtMs, found);
+            : Query.FindError(documents, ReadAtMs, found, IsSorted);
         return error is null ? null : $"{this} has found {items[0].Number}: [{string.Join(", ", found)}], but {error}";
     }
 

@@ -9,6 +9,7 @@ internal sealed class SearchRequests(Random random, int[] databases)
     /// <summary>A value of the field <c>n</c> that keeps its document out of every index.</summary>
     public const string NotANumber = "many";
 
+    private const string Alias = "alias";
     private const int KeysPerPrefix = 5;
 
     private static readonly string[] OptionalFields = ["color", "body", "v", "m"];
@@ -27,7 +28,8 @@ internal sealed class SearchRequests(Random random, int[] databases)
 
     public int PickDatabase() => databases[random.OneIn(4) ? 1 : 0];
 
-    public string PickIndex() => random.Pick("hashes", "hashes", "objects", "objects", "wide");
+    /// <summary>Returns the name of an index, or the alias.</summary>
+    public string PickSearchedIndex() => random.OneIn(10) ? Alias : PickIndex();
 
     /// <summary>Returns a request that may write. Many get an error, such as one for a missing index.</summary>
     public string[] PickWrite() => random.Next(100) switch
@@ -44,6 +46,8 @@ internal sealed class SearchRequests(Random random, int[] databases)
             _ => ["SWAPDB", $"{databases[0]}", $"{databases[1]}"],
         },
     };
+
+    private string PickIndex() => random.Pick("hashes", "hashes", "objects", "objects", "wide");
 
     private string PickKey() => $"{random.Pick("a:", "a:", "b:", "c:")}{random.Next(KeysPerPrefix)}";
 
@@ -108,7 +112,7 @@ internal sealed class SearchRequests(Random random, int[] databases)
         {
             0 => ["FT.DROPINDEX", index],
             1 when index != "wide" => ["FT.DROPINDEX", index, "DD"],
-            2 => ["FT.ALIASUPDATE", "alias", index],
+            2 => ["FT.ALIASUPDATE", Alias, index],
             < 7 => ["FT.ALTER", index, "SCHEMA", "ADD", .. Define(random.Pick(OptionalFields))],
             _ => ["FT.CREATE", index, .. source, .. prefixes, "SCHEMA", .. fields.SelectMany(Define)],
         };

@@ -17,6 +17,7 @@ public sealed class SearchSimulationTests
         "index rows checked", "index built", "index built by a later leader", "indexed key evicted",
         "indexed key swept", "local search", "linearizable search", "transactional search",
         "search refused during a build", "search of copied vectors",
+        "FT.ALTER", "FT.ALIASUPDATE", "FT.DROPINDEX", "FT.DROPINDEX DD",
     ];
 
     private static IEnumerable<SimulationPlan> Plans => Enumerable.InfiniteSequence(1, 1)

@@ -70,6 +70,11 @@ internal sealed class SimulatedSearchClient(World world, SearchRequests requests
                     requests.Payload = KeyName.ToText(reply.Text.Span);
                 }
 
+                if (commands is [[['F', 'T', ..] name, ..] only] && reply.Kind != ReplyKind.Error)
+                {
+                    world.Count(only[^1] == "DD" ? $"{name} DD" : name);
+                }
+
                 read = searchedIndex is null ? null : Search(txn, searchedIndex, choice);
             }),
             Fingerprint = id,
@@ -219,7 +224,7 @@ internal sealed class SimulatedSearchClient(World world, SearchRequests requests
             world.OneIn(8) ? world.PickMachine() : world.Leader ?? world.PickMachine(),
             requests.PickDatabase(),
             [.. commands],
-            searchedIndex: world.OneIn(5) ? requests.PickIndex() : null,
+            searchedIndex: world.OneIn(5) ? requests.PickSearchedIndex() : null,
             isExpensive: world.OneIn(6));
     }
 
@@ -236,6 +241,6 @@ internal sealed class SimulatedSearchClient(World world, SearchRequests requests
         }
 
         var choice = world.Random.Next();
-        Search(machine, requests.PickDatabase(), requests.PickIndex(), consistency, choice, world.OneIn(5));
+        Search(machine, requests.PickDatabase(), requests.PickSearchedIndex(), consistency, choice, world.OneIn(5));
     }
 }

@@ -14,13 +14,15 @@ internal sealed class RedisSearchStore(LocalCluster cluster) : ISearchStore
 
     public LocalCluster Cluster => cluster;
 
-    public bool HasVectors => cluster is KvStoreCluster;
+    public bool HasVectors => IsKvStore;
+
+    private bool IsKvStore => cluster is KvStoreCluster; // Otherwise it is RediSearch 1, which has other commands.
 
     public ISearchStore Connect() => new RedisSearchStore(cluster);
 
     public void LoadProducts(SearchData data)
     {
-        var keys = HasVectors ? "PREFIX 1 product: " : "";
+        var keys = IsKvStore ? "PREFIX 1 product: " : "";
         Execute($"FT.CREATE products {keys}SCHEMA category TAG price NUMERIC SORTABLE title TEXT".Split(' '));
         Load(data.ProductCount, number => CreateWrite(number, SearchData.CreateProduct(number), isIndexed: true));
     }
@@ -82,7 +84,7 @@ internal sealed class RedisSearchStore(LocalCluster cluster) : ISearchStore
     {
         string[] fields = ["category", product.Category, "price", $"{product.Price}", "title", product.Title];
         return !isIndexed ? ["HSET", $"twin:{number}", .. fields]
-            : HasVectors ? ["HSET", $"product:{number}", .. fields]
+            : IsKvStore ? ["HSET", $"product:{number}", .. fields]
             : ["FT.ADD", "products", $"product:{number}", "1", "REPLACE", "FIELDS", .. fields];
     }
 

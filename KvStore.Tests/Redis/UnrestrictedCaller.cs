@@ -29,7 +29,7 @@ internal sealed class UnrestrictedCaller : IRedisCaller
 
     public string? ReadOnlyError => null;
 
-    public string? UserName => "default";
+    public string DescribeUser() => "default";
 
     public bool CanAccessPrefix(Arguments request, ReadOnlyMemory<byte> prefix, KeyAccess access, Transaction txn) =>
         true;

@@ -202,6 +202,33 @@ public sealed class IndexTests
     }
 
     [Fact]
+    public void A_path_that_fails_on_a_document_fails_only_that_document_or_query()
+    {
+        using var store = new CommandHarness();
+        const string Path = "$[?(@.s=~@.p)].s";
+        store.Execute("JSON.SET", "a", "$", $$"""[{"s":"x","p":"{{new string('x', 5_000)}}"}]""");
+        store.Execute("JSON.SET", "b", "$", """[{"s":"x","p":"x"}]""");
+        store.Given($"FT.CREATE i ON JSON SCHEMA {Path} AS s TAG");
+        store.Given("FT.CREATE other ON JSON SCHEMA $.n AS n NUMERIC");
+
+        Assert.Equal("b", store.Find("@s:{x}"));
+        Assert.Contains("regular expression", store.GetInfo("Index Errors"));
+        Assert.Matches("^-ERR .*regular expression", store.RunLine($"FT.SEARCH other * RETURN 1 {Path}"));
+        Assert.Matches("^-ERR .*regular expression", store.RunLine($"FT.AGGREGATE other * LOAD 1 {Path}"));
+    }
+
+    [Fact]
+    public void A_long_array_of_texts_is_indexed_and_no_phrase_spans_its_items()
+    {
+        using var store = new CommandHarness();
+        var items = string.Join(',', Enumerable.Repeat("\"green tea\"", 11_000));
+        store.Given("FT.CREATE i ON JSON SCHEMA $ AS t TEXT");
+        store.Execute("JSON.SET", "a", "$", $"[{items}]");
+
+        Assert.Equal(("a", ""), (store.Find("\"green tea\""), store.Find("\"tea green\"")));
+    }
+
+    [Fact]
     public void A_document_expires_however_many_indexes_are_built_on_it()
     {
         using var store = new CommandHarness();

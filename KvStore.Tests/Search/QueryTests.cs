@@ -111,6 +111,7 @@ public sealed class QueryTests
     [InlineData("a @size:{9}", "", "Syntax error at offset 2 near @size:{9}: Unknown field `size`")]
     [InlineData(
         "@tags:x", "", "Syntax error at offset 0 near @tags:x: `tags` is a TAG field, not TEXT. It takes :{tag}")]
+    [InlineData("@price|size>5", "DIALECT 2", "Syntax error at offset 11 near >5: expected :")]
     [InlineData("$x", "DIALECT 2", "No such parameter `x`")]
     [InlineData("*", "HIGHLIGHT", "Unknown or unsupported argument `HIGHLIGHT`")]
     [InlineData("*", "SCORER TFIDF", "Bad arguments for SCORER: `TFIDF` is not supported. Scores are BM25STD")]
@@ -132,6 +133,14 @@ public sealed class QueryTests
         using var store = CreateShop();
 
         Assert.EndsWith("deeper than 100", store.Find(string.Concat(Enumerable.Repeat(opening, 100_000)) + "a"));
+    }
+
+    [Fact]
+    public void A_list_of_fields_is_no_longer_than_a_schema()
+    {
+        using var store = CreateShop();
+
+        Assert.EndsWith("more than 255 fields", store.Find($"@{string.Join('|', Enumerable.Repeat("body", 256))}:a"));
     }
 
     [Fact]

@@ -69,6 +69,25 @@ public sealed class SearchClusterTests(ProxiedCluster cluster) : IClassFixture<P
                 $"FT.CURSOR READ page {id} COUNT 2", $"FT.CURSOR READ page {id}", $"FT.CURSOR DEL page {id}"));
     }
 
+    [Theory]
+    [InlineData("ACL SETUSER reader resetkeys ~other")]
+    [InlineData("ACL DELUSER reader", "ACL SETUSER reader on >password ~* +@all")]
+    public async Task A_cursor_ends_when_its_user_changes(params string[] changes)
+    {
+        using var redis = await cluster.GetServer(isProxied: false).ConnectRedisAsync();
+        using var before = await cluster.GetServer(isProxied: false).ConnectRedisAsync();
+        using var after = await cluster.GetServer(isProxied: false).ConnectRedisAsync();
+        await redis.ExecutePipelineAsync("FT.CREATE rights PREFIX 1 rights: SCHEMA n NUMERIC", "HSET rights:1 n 1");
+        await before.ExecutePipelineAsync("ACL SETUSER reader reset on >password ~* +@all", "AUTH reader password");
+        var first = await before.ExecuteAsync("FT.AGGREGATE rights * LOAD 1 @n WITHCURSOR COUNT 1");
+
+        await redis.ExecutePipelineAsync(changes);
+        var replies = await after.ExecutePipelineAsync(
+            "AUTH reader password", $"FT.CURSOR READ rights {first[(first.LastIndexOf(':') + 1)..]}");
+
+        Assert.StartsWith("-Cursor not found", replies[1]);
+    }
+
     [Fact]
     public async Task A_build_ends_under_the_next_leader_and_every_node_answers_after_a_restart()
     {

@@ -22,7 +22,7 @@ public sealed class SearchEngine(KeySource store, TimeProvider time) : IIndexer,
     /// <returns>Whether <see cref="LinkVectors"/> has something to do.</returns>
     public bool Tidy()
     {
-        Cursors.RemoveIdle();
+        Cursors.RemoveIdle(id => store.Catalog.Indexes.Any(index => index.Id == id));
         return Vectors.Tidy();
     }
 

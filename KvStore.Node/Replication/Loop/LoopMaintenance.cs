@@ -45,7 +45,7 @@ internal sealed class LoopMaintenance(
             [.. followers.Select(peer => (peer.NodeId, peer.LagEntries, replica.Views.CreateLagReader(peer)))];
     }
 
-    // Apart from the rest, because linking vectors into a graph can keep a thread busy for minutes.
+    // Apart from the rest, because each round of linking vectors into a graph takes seconds.
     private async Task MaintainSearchAsync()
     {
         while (!_stopping.IsCancellationRequested)

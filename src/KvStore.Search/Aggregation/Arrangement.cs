@@ -5,8 +5,8 @@ internal sealed class Arrangement(Meter meter)
 {
     private const int NanosecondsPerComparison = 50;
 
-    /// <summary>The positions of the properties to sort by.</summary>
-    public List<(int Property, bool IsDescending)> Keys { get; } = [];
+    /// <summary>What to sort by; empty for a <c>LIMIT</c> alone.</summary>
+    public List<Key> Keys { get; } = [];
 
     public int Offset { get; set; }
 
@@ -24,45 +24,82 @@ internal sealed class Arrangement(Meter meter)
             return rows.Skip(Offset).Take(Limit!.Value);
         }
 
-        // A row's number decides ties, so that pages do not overlap.
-        var best = new PriorityQueue<PropertyValue[], (PropertyValue[] Row, long Number)>(
-            Comparer<(PropertyValue[] Row, long Number)>.Create((left, right) => Compare(right, left)));
+        var best = new PriorityQueue<Item, Item>(Comparer<Item>.Create((left, right) => Compare(right, left)));
         var total = 0L;
         foreach (var row in rows)
         {
-            meter.Retain(row.Sum(value => value.Bytes));
-            best.Enqueue(row, (row, total++));
-            if (best.Count > (long)Offset + (Limit ?? defaultLimit))
+            var item = new Item(row, [.. Keys.Select(key => key.Read(row))], total++);
+            if (best.Count == (long)Offset + (Limit ?? defaultLimit))
             {
-                meter.Retain(-best.Dequeue().Sum(value => value.Bytes));
+                if (best.Count == 0 || Compare(item, best.Peek()) > 0)
+                {
+                    continue;
+                }
+
+                meter.Retain(-best.Dequeue().Bytes);
             }
+
+            meter.Charge(item.Bytes / 4);
+            meter.Retain(item.Bytes);
+            item = item.Detach();
+            best.Enqueue(item, item);
         }
 
         Total = total;
-        var sorted = new List<PropertyValue[]>(best.Count);
+        var sorted = new Stack<Item>(best.Count);
         while (best.TryDequeue(out var last, out _))
         {
-            meter.Retain(-last.Sum(value => value.Bytes)); // The reply pays for those that it keeps.
-            sorted.Add(last);
+            sorted.Push(last);
         }
 
-        sorted.Reverse();
-        return sorted.Skip(Offset);
+        return Release(sorted).Skip(Offset);
     }
 
-    private int Compare((PropertyValue[] Row, long Number) left, (PropertyValue[] Row, long Number) right)
+    // A later step can add to a row, and pays for it only until the next one. So no row must stay referenced here.
+    private IEnumerable<PropertyValue[]> Release(Stack<Item> items)
     {
-        foreach (var (property, isDescending) in Keys)
+        while (items.TryPop(out var item))
+        {
+            meter.Retain(-item.Bytes);
+            yield return item.Row;
+        }
+    }
+
+    private int Compare(Item left, Item right)
+    {
+        for (var i = 0; i < Keys.Count; i++)
         {
             meter.Charge(NanosecondsPerComparison);
-            var first = left.Row[property];
-            var second = right.Row[property];
+            var first = left.SortValues[i];
+            var second = right.SortValues[i];
             if (PropertyValue.Compare(first, second) is not 0 and var order)
             {
-                return isDescending || !first.HasValue || !second.HasValue ? -order : order; // No value comes last.
+                // No value comes last.
+                return Keys[i].IsDescending || !first.HasValue || !second.HasValue ? -order : order;
             }
         }
 
         return left.Number.CompareTo(right.Number);
+    }
+
+    /// <param name="Property">Its position in a row.</param>
+    /// <param name="Field">The field with the property's name, if any, which says whether case counts.</param>
+    public sealed record Key(int Property, bool IsDescending, Field? Field = null)
+    {
+        public PropertyValue Read(PropertyValue[] row) => Field is not null && row[Property].Kind == PropertyKind.Text
+            ? Field.NormalizeForSorting(row[Property].Text)
+            : row[Property];
+    }
+
+    /// <param name="Number">Decides ties, so that pages do not overlap.</param>
+    private readonly record struct Item(PropertyValue[] Row, PropertyValue[] SortValues, long Number)
+    {
+        public long Bytes => Row.Concat(SortValues).Sum(value => value.Bytes);
+
+        // A short text can be a slice of a long one.
+        public Item Detach() => new(
+            Array.ConvertAll(Row, value => value.Detach()),
+            Array.ConvertAll(SortValues, value => value.Detach()),
+            Number);
     }
 }

@@ -5,6 +5,9 @@ namespace KvStore.Search;
 /// <summary>The results of aggregations that clients have yet to read from this node. Thread-safe.</summary>
 internal sealed class Cursors(TimeProvider time)
 {
+    // A linearizable read on a follower can use an index that is not visible there yet.
+    private static readonly TimeSpan MaxIdleWithoutIndex = TimeSpan.FromSeconds(5);
+
     private readonly ConcurrentDictionary<long, Cursor> _cursors = [];
     private long _bytes;
 
@@ -46,19 +49,24 @@ internal sealed class Cursors(TimeProvider time)
         }
     }
 
-    public void RemoveIdle()
+    /// <param name="hasIndex">Tells whether an index still exists. Without it, no client can delete a cursor.</param>
+    public void RemoveIdle(Func<ByteString, bool> hasIndex)
     {
-        foreach (var (id, _) in _cursors.Where(item => time.GetElapsedTime(item.Value.UsedAt) > item.Value.MaxIdle))
+        foreach (var (id, cursor) in _cursors)
         {
-            Remove(id);
+            var idle = time.GetElapsedTime(cursor.UsedAt);
+            if (idle > cursor.MaxIdle || (idle > MaxIdleWithoutIndex && !hasIndex(cursor.IndexId)))
+            {
+                Remove(id);
+            }
         }
     }
 
-    /// <param name="UserName">The only user who may read it.</param>
+    /// <param name="User">The only one who may read it, from <see cref="ISearchCaller.DescribeUser"/>.</param>
     /// <param name="Rows">Those that remain, each a map.</param>
     /// <param name="PageSize">The number of rows for a read that names none.</param>
     public sealed record Cursor(
-        ByteString IndexId, string? UserName, ArraySegment<Reply> Rows, int PageSize, TimeSpan MaxIdle, long Bytes)
+        ByteString IndexId, string User, ArraySegment<Reply> Rows, int PageSize, TimeSpan MaxIdle, long Bytes)
     {
         public long UsedAt { get; init; }
     }

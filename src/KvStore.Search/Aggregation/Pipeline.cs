@@ -7,39 +7,47 @@ namespace KvStore.Search;
 /// </remarks>
 internal sealed class Pipeline
 {
-    // The few matches of a small query come in key order, like those of FT.SEARCH.
-    private const int MaxReordered = 1_000;
     private const int MaxProperties = 512;
     private const int NanosecondsPerProperty = 20;
 
     private readonly QueryContext _context;
     private readonly Matcher _matcher;
     private readonly bool _returnsArrays;
-    private readonly List<string> _firstNames = [];
+    private readonly List<string?> _firstNames = []; // Null for a place that no client can name.
+    private readonly Dictionary<string, Func<Candidate, PropertyValue>> _computable = [];
     private readonly List<(int Property, Func<Candidate, PropertyValue> Get)> _computed = [];
     private readonly List<(int Property, Func<Document, PropertyValue> Read)> _loaded = [];
+    private readonly Dictionary<string, string> _loadedIdentifiers = []; // By the property's name.
+    private readonly Dictionary<int, int> _arrays = []; // For a property, the place of all matches of its path.
+    private readonly HashSet<int> _appliedSinceArrangement = [];
     private readonly List<Func<IEnumerable<PropertyValue[]>, IEnumerable<PropertyValue[]>>> _steps = [];
-    private List<string> _names; // Of the properties after the last step.
-    private int? _wholeDocument; // The property with the names and values from LOAD *.
+    private List<string?> _names; // Of the properties after the last step.
+    private int? _wholeDocument; // The place with the names and values from LOAD *.
+    private int? _alwaysMissing;
     private Arrangement? _arrangement; // The last, if only APPLY has followed it.
     private long? _total;
     private bool _isFiltered;
 
+    /// <param name="returnsArrays">Whether the result has all matches of a JSON path. Steps use the first.</param>
     public Pipeline(QueryContext context, Matcher matcher, bool returnsArrays)
     {
         _context = context;
         _matcher = matcher;
-        _returnsArrays = returnsArrays;
+        _returnsArrays = returnsArrays && context.Schema.Type == DataType.Json;
         _names = _firstNames;
         if (context.NeedsScores)
         {
-            _computed.Add((Define("__score"), candidate => context.Schema.Score * matcher.GetScore(candidate)));
+            _computable["__score"] = candidate => context.Schema.Score * matcher.GetScore(candidate);
+            Load("__score", "__score");
         }
 
         foreach (var name in context.Distances.Keys)
         {
-            _computed.Add((Define(name), candidate => context.GetDistance(name, candidate.Key)));
+            _computable[name] = candidate => context.GetDistance(name, candidate.Key);
+            Load(name, name);
         }
+
+        _computable["__key"] = candidate => candidate.Key;
     }
 
     /// <summary>The number of rows that a <c>SORTBY</c> returns without a <c>MAX</c> or a <c>LIMIT</c>.</summary>
@@ -59,28 +67,38 @@ internal sealed class Pipeline
     {
         CommandException.ThrowIf(IsGrouped, "LOAD cannot be applied after GROUPBY");
         _context.Meter.Charge((long)NanosecondsPerProperty * _names.Count);
+        var field = _context.Schema.FieldsByName.GetValueOrDefault(identifier);
+        var stored = field is null ? identifier : Encoding.UTF8.GetString(field.Source.Identifier);
         if (_names.Contains(name))
         {
+            CommandException.ThrowIf(
+                identifier != name && stored != _loadedIdentifiers.GetValueOrDefault(name),
+                $"Property `{Command.Truncate(name)}` specified more than once");
             return;
         }
 
-        if (identifier == "__key")
+        var property = Define(name);
+        _loadedIdentifiers[name] = stored;
+        if (_computable.TryGetValue(identifier, out var compute))
         {
-            _computed.Add((Define(name), candidate => candidate.Key));
+            _computed.Add((property, compute));
             return;
         }
 
-        var field = _context.Schema.FieldsByName.GetValueOrDefault(identifier);
         var source = field?.Source ?? FieldSource.Parse(Encoding.UTF8.GetBytes(identifier), _context.Schema.Type);
-        var isNumeric = field?.Type == FieldType.Numeric;
-        _loaded.Add((Define(name), document => document.Read(source, isNumeric, _returnsArrays)));
+        _loaded.Add((property, document => document.Read(source, isNumeric: field?.Type == FieldType.Numeric)));
+        if (_returnsArrays)
+        {
+            _arrays[property] = Define(name: null);
+            _loaded.Add((_arrays[property], document => document.Read(source, isArray: true)));
+        }
     }
 
     /// <summary>Adds <c>LOAD *</c>.</summary>
     public void LoadAll()
     {
         CommandException.ThrowIf(IsGrouped, "LOAD cannot be applied after GROUPBY");
-        _wholeDocument = Define("*");
+        _wholeDocument ??= Define(name: null);
         _loaded.Add((_wholeDocument.Value, document => PropertyValue.List(
             [.. document.ReadAll(_returnsArrays).SelectMany(field => (PropertyValue[])[field.Key, field.Value])])));
     }
@@ -89,6 +107,8 @@ internal sealed class Pipeline
     {
         var expression = new ExpressionParser(text, FindOperand).Parse();
         var property = Define(name);
+        _arrays.Remove(property);
+        _appliedSinceArrangement.Add(property);
         _steps.Add(rows => rows.Select(row =>
         {
             row[property] = expression(row, _context.Meter);
@@ -117,6 +137,7 @@ internal sealed class Pipeline
         CommandException.ThrowIf(nextNames.Distinct().Count() < nextNames.Count, "Property specified more than once");
         _arrangement = null;
         _wholeDocument = null;
+        _arrays.Clear();
         _steps.Add(rows =>
         {
             foreach (var row in rows)
@@ -129,22 +150,26 @@ internal sealed class Pipeline
         });
     }
 
-    /// <summary>Returns the step for a <c>SORTBY</c> or a <c>LIMIT</c>. As in Redis, the two share one.</summary>
-    public Arrangement Arrange(bool isSort)
+    /// <summary>Adds <c>SORTBY</c>. As in Redis, it shares a step with a <c>LIMIT</c> before it, if it can.</summary>
+    /// <param name="max">The number of rows to pass on; null if the request names none.</param>
+    public void Sort(List<(string Name, bool IsDescending)> names, int? max)
     {
-        if (_arrangement is null || (isSort && _arrangement.Keys.Count > 0))
-        {
-            var isFiltered = _isFiltered;
-            var arrangement = _arrangement = new Arrangement(_context.Meter);
-            _steps.Add(rows =>
-            {
-                var arranged = arrangement.Run(rows, DefaultSortLimit);
-                _total = arrangement.Total ?? _total ?? (isFiltered ? null : CountMatches());
-                return arranged.Select(BeginRow);
-            });
-        }
+        var keys = names.ConvertAll(key => new Arrangement.Key(
+            Find(key.Name), key.IsDescending, _context.Schema.FieldsByName.GetValueOrDefault(key.Name)));
+        var arrangement = _arrangement is { Keys: [] } limit
+            && !keys.Exists(key => _appliedSinceArrangement.Contains(key.Property))
+                ? limit
+                : AddArrangement();
+        arrangement.Keys.AddRange(keys);
+        arrangement.Limit = max ?? arrangement.Limit;
+    }
 
-        return _arrangement;
+    /// <summary>Adds <c>LIMIT</c>, which shares a step with a <c>SORTBY</c> or a <c>LIMIT</c> before it.</summary>
+    public void Limit(int offset, int count)
+    {
+        var arrangement = _arrangement ?? AddArrangement();
+        arrangement.Offset = offset;
+        arrangement.Limit = count;
     }
 
     /// <summary>Returns the position of a property that a step reads.</summary>
@@ -152,7 +177,7 @@ internal sealed class Pipeline
     public int Find(string name)
     {
         _context.Meter.Charge((long)NanosecondsPerProperty * _names.Count);
-        var isKnown = name == "__key" || _context.Schema.FieldsByName.ContainsKey(name);
+        var isKnown = _computable.ContainsKey(name) || _context.Schema.FieldsByName.ContainsKey(name);
         if (!IsGrouped && (isKnown || _wholeDocument is not null))
         {
             Load(name, name);
@@ -166,15 +191,15 @@ internal sealed class Pipeline
     /// <summary>Runs the steps, and returns each row as names and values, without those that are missing.</summary>
     public IEnumerable<List<PropertyValue>> Run()
     {
-        var names = _names.ConvertAll(name => (PropertyValue)name);
+        var names = _names.ConvertAll(name => name is null ? default : (PropertyValue)name);
         foreach (var row in _steps.Aggregate(ListMatches().Select(CreateRow), (rows, step) => step(rows)))
         {
             var output = new List<PropertyValue>();
             for (var i = 0; i < names.Count; i++)
             {
-                if (i != _wholeDocument && row[i].Kind != PropertyKind.Missing)
+                if (names[i].HasValue && row[i].Kind != PropertyKind.Missing)
                 {
-                    output.AddRange(names[i], row[i]);
+                    output.AddRange(names[i], row[_arrays.GetValueOrDefault(i, i)]);
                 }
             }
 
@@ -188,25 +213,44 @@ internal sealed class Pipeline
     private int FindOperand(string name) =>
         _wholeDocument is not null && _context.Schema.Type == DataType.Json && name != "__key" && !_names.Contains(name)
         && _context.Schema.FieldsByName.GetValueOrDefault(name) is not { IsSortable: true }
-            ? Define(name: "") // Always missing, and no obstacle to loading the field later.
+            ? _alwaysMissing ??= Define(name: null) // No obstacle to loading the field later.
             : Find(name);
 
-    private int Define(string name)
+    private int Define(string? name)
     {
         _context.Meter.Charge((long)NanosecondsPerProperty * _names.Count);
-        if (!_names.Contains(name))
+        if (name is null || !_names.Contains(name))
         {
             _names.Add(name);
             CheckWidth(_names.Count);
         }
 
-        return _names.IndexOf(name);
+        return _names.LastIndexOf(name);
     }
 
+    private Arrangement AddArrangement()
+    {
+        var isFiltered = _isFiltered;
+        var arrangement = _arrangement = new Arrangement(_context.Meter);
+        _appliedSinceArrangement.Clear();
+        _steps.Add(rows =>
+        {
+            var arranged = arrangement.Run(rows, DefaultSortLimit);
+            _total = arrangement.Total ?? _total ?? (isFiltered ? null : CountMatches());
+            return arranged.Select(BeginRow);
+        });
+        return arrangement;
+    }
+
+    // The order is that of FT.SEARCH, unless that has scores.
     private IEnumerable<Candidate> ListMatches()
     {
-        if (_matcher is { IsInKeyOrder: true } or ListMatcher { IsRanked: true }
-            || _matcher.Estimate(MaxReordered) == MaxReordered)
+        if (_matcher.Distances is { } distances)
+        {
+            return _matcher.Enumerate().OrderBy(candidate => distances[candidate.Key]);
+        }
+
+        if (_matcher.IsInKeyOrder || _matcher.Estimate(Ranking.MaxReordered) == Ranking.MaxReordered)
         {
             return _matcher.Enumerate();
         }

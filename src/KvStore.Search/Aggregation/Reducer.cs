@@ -10,48 +10,49 @@ internal abstract class Reducer
     /// <param name="readProperty">Reads the name of a property, and returns its position in a row.</param>
     public static Func<Reducer> Parse(string name, ArgumentReader arguments, Func<ArgumentReader, int> readProperty)
     {
-        var create = name == "COUNT"
-            ? () => new Counter()
-            : Parse(name, arguments, readProperty(arguments), readProperty);
+        var create = name switch
+        {
+            "COUNT" => () => new Counter(),
+            "SUM" => OfNumbers(numbers => numbers.Count == 0 ? double.NaN : numbers.Sum),
+            "AVG" => OfNumbers(numbers => numbers.Sum / numbers.Count),
+            "MIN" => OfNumbers(numbers => numbers.Min),
+            "MAX" => OfNumbers(numbers => numbers.Max),
+            "STDDEV" => OfNumbers(numbers => numbers.StandardDeviation),
+            "COUNT_DISTINCT" or "COUNT_DISTINCTISH" => OfDistinctValues(values => values.Length),
+            "TOLIST" => OfDistinctValues(PropertyValue.List),
+            "QUANTILE" => Quantile(readProperty(arguments), arguments.ReadNumber(max: 1)),
+            "RANDOM_SAMPLE" => RandomSample(readProperty(arguments), arguments.ReadInteger(max: int.MaxValue)),
+            "FIRST_VALUE" => FirstValue(readProperty(arguments)),
+            _ => throw new CommandException($"No such reducer: {name}"),
+        };
         return arguments.HasMore ? throw arguments.Fail($"{name} has too many arguments") : create;
+
+        Func<Reducer> OfNumbers(Func<Statistics, double> select)
+        {
+            var property = readProperty(arguments);
+            return () => new Statistics(property, select);
+        }
+
+        Func<Reducer> OfDistinctValues(Func<PropertyValue[], PropertyValue> finish)
+        {
+            var property = readProperty(arguments);
+            return () => new Collector(property, isDistinct: true, finish);
+        }
+
+        Func<Reducer> FirstValue(int property)
+        {
+            int? by = arguments.TryRead("BY") ? readProperty(arguments) : null;
+            var isDescending = by is not null && !arguments.TryRead("ASC") && arguments.TryRead("DESC");
+            return () => new First(property, by, isDescending);
+        }
+
+        static Func<Reducer> Quantile(int property, double fraction) =>
+            () => new Collector(property, isDistinct: false, values => GetQuantile(values, fraction));
+
+        static Func<Reducer> RandomSample(int property, long size) => () => new Reservoir(property, size);
     }
 
     public abstract void Add(PropertyValue[] row, Meter meter);
-
-    private static Func<Reducer> Parse(
-        string name, ArgumentReader arguments, int property, Func<ArgumentReader, int> readProperty)
-    {
-        switch (name)
-        {
-            case "SUM":
-                return () => new Statistics(property, numbers => numbers.Count == 0 ? double.NaN : numbers.Sum);
-            case "AVG":
-                return () => new Statistics(property, numbers => numbers.Sum / numbers.Count);
-            case "MIN":
-                return () => new Statistics(property, numbers => numbers.Min);
-            case "MAX":
-                return () => new Statistics(property, numbers => numbers.Max);
-            case "STDDEV":
-                return () => new Statistics(property, numbers => numbers.StandardDeviation);
-            case "COUNT_DISTINCT" or "COUNT_DISTINCTISH":
-                return () => new Collector(property, isDistinct: true, values => values.Length);
-            case "TOLIST":
-                return () => new Collector(property, isDistinct: true, PropertyValue.List);
-            case "QUANTILE":
-                var fraction = arguments.ReadNumber(max: 1);
-                return () => new Collector(property, isDistinct: false, values => GetQuantile(values, fraction));
-            case "RANDOM_SAMPLE":
-                var size = (int)arguments.ReadInteger(max: int.MaxValue);
-                return () => new Collector(
-                    property, isDistinct: false, values => PropertyValue.List([.. values.Shuffle().Take(size)]));
-            case "FIRST_VALUE":
-                int? by = arguments.TryRead("BY") ? readProperty(arguments) : null;
-                var isDescending = by is not null && !arguments.TryRead("ASC") && arguments.TryRead("DESC");
-                return () => new First(property, by, isDescending);
-            default:
-                throw new CommandException($"No such reducer: {name}");
-        }
-    }
 
     // The nearest rank, among the values that are numbers.
     private static PropertyValue GetQuantile(PropertyValue[] values, double fraction)
@@ -121,6 +122,32 @@ internal abstract class Reducer
                     meter.Retain(2 * value.Bytes);
                     _values.Add(value.Detach());
                     _distinct?.Add(_values[^1]);
+                }
+            }
+        }
+    }
+
+    private sealed class Reservoir(int property, long size) : Reducer
+    {
+        private readonly List<PropertyValue> _sample = [];
+        private long _count;
+
+        public override PropertyValue Result => PropertyValue.List([.. _sample]);
+
+        public override void Add(PropertyValue[] row, Meter meter)
+        {
+            foreach (var value in (row[property].Items ?? [row[property]]).Where(value => value.HasValue))
+            {
+                meter.Charge(200 + value.Bytes);
+                if (++_count <= size)
+                {
+                    meter.Retain(value.Bytes);
+                    _sample.Add(value.Detach());
+                }
+                else if (Random.Shared.NextInt64(_count) is var place && place < size)
+                {
+                    meter.Retain(value.Bytes - _sample[(int)place].Bytes);
+                    _sample[(int)place] = value.Detach();
                 }
             }
         }

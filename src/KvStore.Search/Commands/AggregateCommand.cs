@@ -43,7 +43,7 @@ internal sealed class AggregateCommand(QueryContext context, QueryOptions option
             throw ArgumentReader.Refuse(reader.ReadKeyword());
         }
 
-        if (cursors.Find(id) is not { } cursor || cursor.IndexId != index.Id || cursor.UserName != caller.UserName)
+        if (cursors.Find(id) is not { } cursor || cursor.IndexId != index.Id || cursor.User != caller.DescribeUser())
         {
             throw new CommandException(isRead ? $"Cursor not found, id: {id}" : "Cursor does not exist");
         }
@@ -107,14 +107,14 @@ internal sealed class AggregateCommand(QueryContext context, QueryOptions option
                 ParseGroup(reader);
                 break;
             case "SORTBY":
-                var keys = reader.ReadList();
+                var keys = ReadSortKeys(reader.ReadList());
                 var max = reader.TryRead("MAX") ? ReadSize(reader) : 0;
-                _steps.Add(pipeline => AddSort(pipeline, keys, max));
+                _steps.Add(pipeline => pipeline.Sort(keys, max > 0 ? max : null));
                 break;
             case "LIMIT":
                 var offset = ReadSize(reader);
                 var limit = ReadSize(reader);
-                _steps.Add(pipeline => AddLimit(pipeline.Arrange(isSort: false), offset, limit));
+                _steps.Add(pipeline => pipeline.Limit(offset, limit));
                 break;
             case "ADDSCORES":
                 _addsScores = true;
@@ -143,24 +143,16 @@ internal sealed class AggregateCommand(QueryContext context, QueryOptions option
         }
     }
 
-    private static void AddSort(Pipeline pipeline, ArgumentReader list, int max)
+    private static List<(string Name, bool IsDescending)> ReadSortKeys(ArgumentReader list)
     {
-        var arrangement = pipeline.Arrange(isSort: true);
+        var keys = new List<(string, bool)>();
         do
         {
-            arrangement.Keys.Add((pipeline.Find(ReadProperty(list)), !list.TryRead("ASC") && list.TryRead("DESC")));
+            keys.Add((ReadProperty(list), !list.TryRead("ASC") && list.TryRead("DESC")));
+            Pipeline.CheckWidth(keys.Count);
         }
         while (list.HasMore);
-        if (max > 0)
-        {
-            arrangement.Limit = max;
-        }
-    }
-
-    private static void AddLimit(Arrangement arrangement, int offset, int limit)
-    {
-        arrangement.Offset = offset;
-        arrangement.Limit = limit;
+        return keys;
     }
 
     private void ParseGroup(ArgumentReader reader)
@@ -220,7 +212,8 @@ internal sealed class AggregateCommand(QueryContext context, QueryOptions option
             rows.Count >= pageSize ? engine.Cursors.Bytes + bytes : 0,
             caller.ClientMemoryBytes / CursorMemoryDivisor);
         var maxIdle = TimeSpan.FromMilliseconds(_maxIdleMs);
-        var cursor = new Cursors.Cursor(context.Index.Id, caller.UserName, rows.ToArray(), pageSize, maxIdle, bytes);
+        var cursor = new Cursors.Cursor(
+            context.Index.Id, caller.DescribeUser(), rows.ToArray(), pageSize, maxIdle, bytes);
         return ReadPage(txn, engine.Cursors.CreateId(), cursor, total);
     }
 }

@@ -3,11 +3,11 @@ namespace KvStore.Search;
 /// <summary>What the search commands need to know about their client, whose keys a query does not name.</summary>
 public interface ISearchCaller : IDataCaller
 {
-    /// <summary>The user that the client has logged in as; null if it has not.</summary>
-    string? UserName { get; }
-
     /// <inheritdoc cref="IDataCaller.Require"/>
     static new ISearchCaller Require(Transaction txn) => txn.Caller as ISearchCaller ?? throw CreateUnknownError();
+
+    /// <summary>Returns a text that identifies the client's user, and changes with that user's rules.</summary>
+    string DescribeUser();
 
     /// <summary>Returns whether a request has an access to every key that starts with a prefix.</summary>
     bool CanAccessPrefix(Arguments request, ReadOnlyMemory<byte> prefix, KeyAccess access, Transaction txn);

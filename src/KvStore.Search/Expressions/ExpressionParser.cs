@@ -47,10 +47,14 @@ internal sealed class ExpressionParser(ReadOnlyMemory<byte> text, Func<string, i
 
     private static double Divide(double dividend, double divisor) => divisor == 0 ? double.NaN : dividend / divisor;
 
-    private static int Order(PropertyValue left, PropertyValue right) =>
-        (left.Kind, right.Kind) is (PropertyKind.Number, PropertyKind.Text) or (PropertyKind.Text, PropertyKind.Number)
-            ? ToNumber(left).CompareTo(ToNumber(right))
-            : PropertyValue.Compare(left, right);
+    // What is not a number, such as 1/0, is neither below nor above anything.
+    private static int? Order(PropertyValue left, PropertyValue right) => (left.Kind, right.Kind) switch
+    {
+        _ when double.IsNaN(left.Number) || double.IsNaN(right.Number) => null,
+        (PropertyKind.Number, PropertyKind.Text) or (PropertyKind.Text, PropertyKind.Number) =>
+            ToNumber(left).CompareTo(ToNumber(right)),
+        _ => PropertyValue.Compare(left, right),
+    };
 
     private static double ToNumber(PropertyValue value) => value.ToNumber()
         ?? throw new CommandException($"Could not convert `{Arguments.DecodeExcerpt(value.Text.Span)}` to a number");
@@ -136,7 +140,8 @@ internal sealed class ExpressionParser(ReadOnlyMemory<byte> text, Func<string, i
             meter.Charge(NanosecondsPerOperand + (value.Bytes / 4));
             return value.Kind != PropertyKind.Missing || mayBeMissing
                 ? value
-                : throw new CommandException($"{Command.Truncate(name)}: has no value, consider using EXISTS");
+                : throw new CommandException(
+                    $"Property `{Command.Truncate(name)}` has no value, consider using EXISTS");
         };
     }
 
@@ -158,7 +163,7 @@ internal sealed class ExpressionParser(ReadOnlyMemory<byte> text, Func<string, i
                 _cursor.Expect(",");
             }
 
-            var isTested = name == "exists" && _cursor.SkipSpace() == '@';
+            var isTested = name == "exists" && arguments is [] && _cursor.SkipSpace() == '@';
             arguments.Add(isTested ? ParseProperty(mayBeMissing: true) : ParseLevel(0));
         }
 

@@ -18,7 +18,7 @@ internal static class TimeFormat
     {
         // .NET would take a missing year from today's date, and C takes 1900.
         var pattern = Translate(format, time: null);
-        var hasYear = format.Contains("%Y") || format.Contains("%y") || format.Contains("%F") || format.Contains("%D");
+        var hasYear = Array.Exists(["%Y", "%y", "%F", "%D", "%x"], format.Contains);
         return DateTimeOffset.TryParseExact(
             hasYear ? text : $"1900 {text}",
             hasYear ? pattern : $"yyyy {pattern}",
@@ -60,7 +60,7 @@ internal static class TimeFormat
                 ('D' or 'x', _) => "MM/dd/yy",
                 ('T' or 'X', _) => "HH:mm:ss",
                 ('R', _) => "HH:mm",
-                ('z', null) => "zzz",
+                ('z', null) => "K",
                 ('z', _) => "'+0000'",
                 ('Z', _) => "'GMT'",
                 ('%', _) => "'%'",

@@ -178,7 +178,17 @@ internal sealed class Document
         return output.WrittenMemory;
     }
 
-    private List<JsonItem> Select(FieldSource source) => source.Path?.Select(_json!) ?? [];
+    private List<JsonItem> Select(FieldSource source)
+    {
+        try
+        {
+            return source.Path?.Select(_json!) ?? [];
+        }
+        catch (JsonException e)
+        {
+            throw new InvalidDocumentException($"A path cannot be evaluated: {e.Message}");
+        }
+    }
 
     private ReadOnlyMemory<byte>? ReadHashField(FieldSource source) =>
         _hash!.Collection.Rows.Find(source.Identifier) is { } stored

@@ -265,18 +265,19 @@ internal sealed class DocumentRows(StoredIndex index, Document document, List<Ro
         List<(Field Field, ReadOnlyMemory<byte> Text)> texts, out int length)
     {
         var words = new Dictionary<ReadOnlyMemory<byte>, List<int>>(KeyComparer.Instance);
+        var gap = Math.Clamp(Occurrences.MaxWords / 2 / texts.Count, 1, PositionsBetweenValues);
         var position = 0;
         length = 0;
         foreach (var (field, text) in texts)
         {
             meter.Charge((long)NanosecondsPerTextByte * text.Length);
-            position = Math.Max(position + PositionsBetweenValues, field.Number * Occurrences.MaxWords);
+            position = Math.Max(position + gap, field.Number * Occurrences.MaxWords);
             var found = text.IsEmpty && field.IndexesEmpty ? [text] : Words.Split(text);
             foreach (var word in found.Where(word => !_schema.StopWords.Contains(word)))
             {
                 if (position / Occurrences.MaxWords != field.Number || ++length > Occurrences.MaxWords)
                 {
-                    throw new InvalidDocumentException($"The document has more than {Occurrences.MaxWords} words");
+                    throw new InvalidDocumentException("The document has too many words");
                 }
 
                 CheckLength(field, word);

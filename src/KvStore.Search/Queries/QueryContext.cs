@@ -100,11 +100,18 @@ internal sealed class QueryContext
             throw new InvalidOperationException("A search index lists a key that does not hold its document.");
         }
 
-        var result = read(document);
-        Meter.ThrowIfTooLarge();
-        txn.Budget.RemainingReadBytes = remainingReadBytes;
-        txn.CloseUnwrittenTrees();
-        return result;
+        try
+        {
+            var result = read(document);
+            Meter.ThrowIfTooLarge();
+            txn.Budget.RemainingReadBytes = remainingReadBytes;
+            txn.CloseUnwrittenTrees();
+            return result;
+        }
+        catch (InvalidDocumentException e)
+        {
+            throw new CommandException($"ERR {e.Message}");
+        }
     }
 
     /// <summary>Reads a field's values. One that was not checked when the document was indexed may have none.</summary>

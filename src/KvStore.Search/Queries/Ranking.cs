@@ -6,8 +6,8 @@ namespace KvStore.Search;
 /// </remarks>
 internal sealed class Ranking(QueryContext context, Matcher matcher)
 {
-    // A range of numbers is listed by value. A short one is put into key order, like the matches of any other filter.
-    private const int MaxReordered = 1_000;
+    /// <summary>A range of numbers is listed by value. Up to this many matches are put into key order.</summary>
+    public const int MaxReordered = 1_000;
 
     // Testing a document of a sorted field takes about as long as ranking this many matches.
     private const int MatchesPerTest = 16;

@@ -3,7 +3,8 @@ namespace KvStore.Search;
 /// <summary>Parses the arguments of <c>FT.CREATE</c>, which are also how the catalog stores a definition.</summary>
 internal static class SchemaParser
 {
-    private const int MaxFields = 255;
+    public const int MaxFields = 255;
+
 
     /// <summary>Returns the definition of an index. It is parsed once for each catalog.</summary>
     public static IndexSchema GetSchema(this StoredIndex index) => (IndexSchema)(index.Schema ??=

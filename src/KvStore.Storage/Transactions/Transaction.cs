@@ -643,29 +643,13 @@ public sealed class Transaction(KeySource source)
 
     /// <summary>Interrupts the handler, unless it <see cref="ContinuesAfterCacheMiss"/>.</summary>
     /// <param name="isRepeated">Whether the handler has been misled before, and so might go on missing rows.</param>
-    internal void OnCacheMiss(bool isRepeated)
-    {
-        if (isRepeated || !ContinuesAfterCacheMiss || !_reads.IsSingleKey)
-        {
-            throw new ExecutionInterruptedException(Interruption.NeedsDisk);
-        }
-
-        HasCacheMiss = true;
-    }
+    internal void OnCacheMiss(bool isRepeated) => MissCache(mayContinue: !isRepeated && _reads.IsSingleKey);
 
     /// <summary>
     /// Has a handler that must not block run again on a worker thread, as after a cache miss. If this returns, the
     /// handler should end soon, and its result is discarded.
     /// </summary>
-    public void MoveToWorker()
-    {
-        if (HasCacheMiss || !ContinuesAfterCacheMiss)
-        {
-            throw new ExecutionInterruptedException(Interruption.NeedsDisk);
-        }
-
-        HasCacheMiss = true;
-    }
+    public void MoveToWorker() => MissCache(mayContinue: !HasCacheMiss);
 
     /// <summary>Makes the <see cref="ReadPosition"/> include the entry that wrote the catalog.</summary>
     public void ObserveCatalog() => Observe(position: default);
@@ -743,6 +727,16 @@ public sealed class Transaction(KeySource source)
     {
         _modifiedCollections ??= [];
         _modifiedCollections.Add(collection);
+    }
+
+    private void MissCache(bool mayContinue)
+    {
+        if (!mayContinue || !ContinuesAfterCacheMiss)
+        {
+            throw new ExecutionInterruptedException(Interruption.NeedsDisk);
+        }
+
+        HasCacheMiss = true;
     }
 
     // Requests are routed before they run. This covers any path that is not, and a slot that has moved since.

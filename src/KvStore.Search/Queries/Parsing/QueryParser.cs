@@ -161,12 +161,14 @@ internal sealed class QueryParser
         while (_cursor.TryRead("|"))
         {
             _cursor.TryRead("@");
-            names.Add(_cursor.ReadFieldName());
+            names.Add(names.Count < SchemaParser.MaxFields
+                ? _cursor.ReadFieldName()
+                : throw _cursor.Fail($"the list has more than {SchemaParser.MaxFields} fields"));
         }
 
         if (!_cursor.TryRead(":"))
         {
-            return _filters.ParseComparison(names[0], start);
+            return names is [var only] ? _filters.ParseComparison(only, start) : throw _cursor.Fail("expected :");
         }
 
         if (names is [var name] && _cursor.SkipSpace() is '{' or '[')

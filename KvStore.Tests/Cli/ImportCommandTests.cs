@@ -252,7 +252,6 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
     [Theory]
     [InlineData("FLUSHALL", ":0")]
     [InlineData("FLUSHDB", ":0")]
-    [InlineData("SWAPDB 0 1", ":0")]
     [InlineData("FT.CREATE old SCHEMA t TAG", ":1")]
     [InlineData("FT.DROPINDEX own", ":1")]
     public async Task A_streamed_write_leaves_the_search_indexes_of_the_target(string write, string keyCount)

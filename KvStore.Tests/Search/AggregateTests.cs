@@ -156,14 +156,29 @@ public sealed class AggregateTests
     }
 
     [Theory]
-    [InlineData("SORTABLE", "2: t apple | t Banana")]
-    [InlineData("SORTABLE UNF", "2: t Banana | t apple")]
-    public void A_sort_ignores_case_as_that_of_a_search_does(string options, string expected)
+    [InlineData("SORTABLE", "SORTBY 1 @t", "2: t apple | t Banana")]
+    [InlineData("SORTABLE UNF", "SORTBY 1 @t", "2: t Banana | t apple")]
+    [InlineData("SORTABLE", "LOAD 3 @t AS x GROUPBY 1 @x SORTBY 1 @x", "2: x apple | x Banana")]
+    [InlineData("SORTABLE", "APPLY format(@t) AS t SORTBY 1 @t", "2: t Banana | t apple")]
+    [InlineData("SORTABLE", "GROUPBY 0 REDUCE FIRST_VALUE 3 @t BY @t AS f", "1: f apple")]
+    public void A_sort_ignores_case_as_that_of_a_search_does(string options, string steps, string expected)
     {
         using var store = new CommandHarness();
         store.Given($"FT.CREATE i SCHEMA t TEXT {options}", "HSET a t Banana", "HSET b t apple");
 
-        Assert.Equal(expected, Describe(store.Execute("FT.AGGREGATE i * SORTBY 1 @t".Split(' '))));
+        Assert.Equal(expected, Describe(store.Execute($"FT.AGGREGATE i * {steps}".Split(' '))));
+    }
+
+    [Fact]
+    public void The_copies_that_a_sort_compares_count_while_they_are_made()
+    {
+        using var store = new CommandHarness();
+        store.Given("FT.CREATE i SCHEMA t TEXT SORTABLE NOINDEX", $"HSET a t {new string('A', 1 << 20)}");
+
+        var reply = store.RunLine($"FT.AGGREGATE i * SORTBY 512 {string.Join(' ', Enumerable.Repeat("@t", 512))}");
+
+        Assert.StartsWith("-ERR the command reads too much", reply);
+        Assert.InRange(store.AllocatedBytes, 0, 400 << 20);
     }
 
     [Fact]

@@ -50,6 +50,10 @@ internal sealed class User(string name, ByteString id)
     /// <summary>The flags, as <c>ACL GETUSER</c> reports them.</summary>
     public string[] Flags => HasNoPassword ? [State, "nopass", "sanitize-payload"] : [State, "sanitize-payload"];
 
+    /// <summary>A short text that identifies the user, and changes with its rules. Only for a finished user.</summary>
+    public string Fingerprint =>
+        field ??= Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes($"{name} {id.ToBase64()} {this}")));
+
     private string State => IsEnabled ? "on" : "off";
 
     /// <summary>Joins the words of each parenthesized selector into one rule, and passes other rules through.</summary>

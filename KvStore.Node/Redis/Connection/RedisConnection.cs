@@ -284,7 +284,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     bool IDataCaller.CanReadAllKeys(Arguments request, Transaction txn) =>
         Session.User is { } user && user.CanReadAllKeys(Server.Commands.Get(request), request, txn);
 
-    string ISearchCaller.DescribeUser() => Session.User is { } user ? $"{user.Name} {user.Id.ToBase64()} {user}" : "";
+    string ISearchCaller.DescribeUser() => Session.User?.Fingerprint ?? "";
 
     bool ISearchCaller.CanAccessPrefix(
         Arguments request, ReadOnlyMemory<byte> prefix, KeyAccess access, Transaction txn) =>

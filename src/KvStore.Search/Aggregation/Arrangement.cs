@@ -6,7 +6,7 @@ internal sealed class Arrangement(Meter meter)
     private const int NanosecondsPerComparison = 50;
 
     /// <summary>What to sort by; empty for a <c>LIMIT</c> alone.</summary>
-    public List<Key> Keys { get; } = [];
+    public List<SortKey> Keys { get; } = [];
 
     public int Offset { get; set; }
 
@@ -28,7 +28,7 @@ internal sealed class Arrangement(Meter meter)
         var total = 0L;
         foreach (var row in rows)
         {
-            var item = new Item(row, [.. Keys.Select(key => key.Read(row))], total++);
+            var item = new Item(row, [.. Keys.Select(key => key.Read(row, meter))], total++);
             if (best.Count == (long)Offset + (Limit ?? defaultLimit))
             {
                 if (best.Count == 0 || Compare(item, best.Peek()) > 0)
@@ -80,15 +80,6 @@ internal sealed class Arrangement(Meter meter)
         }
 
         return left.Number.CompareTo(right.Number);
-    }
-
-    /// <param name="Property">Its position in a row.</param>
-    /// <param name="Field">The field with the property's name, if any, which says whether case counts.</param>
-    public sealed record Key(int Property, bool IsDescending, Field? Field = null)
-    {
-        public PropertyValue Read(PropertyValue[] row) => Field is not null && row[Property].Kind == PropertyKind.Text
-            ? Field.NormalizeForSorting(row[Property].Text)
-            : row[Property];
     }
 
     /// <param name="Number">Decides ties, so that pages do not overlap.</param>

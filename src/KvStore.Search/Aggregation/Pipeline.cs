@@ -10,6 +10,9 @@ internal sealed class Pipeline
     private const int MaxProperties = 512;
     private const int NanosecondsPerProperty = 20;
 
+    private static readonly Comparer<ReadOnlyMemory<byte>> KeyOrder =
+        Comparer<ReadOnlyMemory<byte>>.Create((left, right) => left.Span.SequenceCompareTo(right.Span));
+
     private readonly QueryContext _context;
     private readonly Matcher _matcher;
     private readonly bool _returnsArrays;
@@ -18,6 +21,7 @@ internal sealed class Pipeline
     private readonly List<(int Property, Func<Candidate, PropertyValue> Get)> _computed = [];
     private readonly List<(int Property, Func<Document, PropertyValue> Read)> _loaded = [];
     private readonly Dictionary<string, string> _loadedIdentifiers = []; // By the property's name.
+    private readonly Dictionary<string, Field?> _loadedFields = []; // Likewise, while it has that field's values.
     private readonly Dictionary<int, int> _arrays = []; // For a property, the place of all matches of its path.
     private readonly HashSet<int> _appliedSinceArrangement = [];
     private readonly List<Func<IEnumerable<PropertyValue[]>, IEnumerable<PropertyValue[]>>> _steps = [];
@@ -79,6 +83,7 @@ internal sealed class Pipeline
 
         var property = Define(name);
         _loadedIdentifiers[name] = stored;
+        _loadedFields[name] = field;
         if (_computable.TryGetValue(identifier, out var compute))
         {
             _computed.Add((property, compute));
@@ -108,6 +113,7 @@ internal sealed class Pipeline
         var expression = new ExpressionParser(text, FindOperand).Parse();
         var property = Define(name);
         _arrays.Remove(property);
+        _loadedFields.Remove(name);
         _appliedSinceArrangement.Add(property);
         _steps.Add(rows => rows.Select(row =>
         {
@@ -138,6 +144,7 @@ internal sealed class Pipeline
         _arrangement = null;
         _wholeDocument = null;
         _arrays.Clear();
+        reducers.ForEach(reducer => _loadedFields.Remove(reducer.Name));
         _steps.Add(rows =>
         {
             foreach (var row in rows)
@@ -154,8 +161,7 @@ internal sealed class Pipeline
     /// <param name="max">The number of rows to pass on; null if the request names none.</param>
     public void Sort(List<(string Name, bool IsDescending)> names, int? max)
     {
-        var keys = names.ConvertAll(key => new Arrangement.Key(
-            Find(key.Name), key.IsDescending, _context.Schema.FieldsByName.GetValueOrDefault(key.Name)));
+        var keys = names.ConvertAll(key => FindSortKey(key.Name) with { IsDescending = key.IsDescending });
         var arrangement = _arrangement is { Keys: [] } limit
             && !keys.Exists(key => _appliedSinceArrangement.Contains(key.Property))
                 ? limit
@@ -172,21 +178,9 @@ internal sealed class Pipeline
         arrangement.Limit = count;
     }
 
-    /// <summary>Returns the position of a property that a step reads.</summary>
+    /// <summary>Returns a property that a step reads, in ascending order.</summary>
     /// <exception cref="CommandException">The rows have none with that name.</exception>
-    public int Find(string name)
-    {
-        _context.Meter.Charge((long)NanosecondsPerProperty * _names.Count);
-        var isKnown = _computable.ContainsKey(name) || _context.Schema.FieldsByName.ContainsKey(name);
-        if (!IsGrouped && (isKnown || _wholeDocument is not null))
-        {
-            Load(name, name);
-        }
-
-        return _names.IndexOf(name) is >= 0 and var property
-            ? property
-            : throw new CommandException($"Property `{Command.Truncate(name)}` not loaded nor in pipeline");
-    }
+    public SortKey FindSortKey(string name) => new(Find(name), Field: _loadedFields.GetValueOrDefault(name));
 
     /// <summary>Runs the steps, and returns each row as names and values, without those that are missing.</summary>
     public IEnumerable<List<PropertyValue>> Run()
@@ -209,6 +203,21 @@ internal sealed class Pipeline
         }
     }
 
+    // Returns the position of a property that a step reads.
+    private int Find(string name)
+    {
+        _context.Meter.Charge((long)NanosecondsPerProperty * _names.Count);
+        var isKnown = _computable.ContainsKey(name) || _context.Schema.FieldsByName.ContainsKey(name);
+        if (!IsGrouped && (isKnown || _wholeDocument is not null))
+        {
+            Load(name, name);
+        }
+
+        return _names.IndexOf(name) is >= 0 and var property
+            ? property
+            : throw new CommandException($"Property `{Command.Truncate(name)}` not loaded nor in pipeline");
+    }
+
     // As in Redis, LOAD * gives an expression a JSON document as a whole, and none of its fields.
     private int FindOperand(string name) =>
         _wholeDocument is not null && _context.Schema.Type == DataType.Json && name != "__key" && !_names.Contains(name)
@@ -222,7 +231,7 @@ internal sealed class Pipeline
         if (name is null || !_names.Contains(name))
         {
             _names.Add(name);
-            CheckWidth(_names.Count);
+            CheckWidth(_names.Count(each => each is not null));
         }
 
         return _names.LastIndexOf(name);
@@ -247,17 +256,14 @@ internal sealed class Pipeline
     {
         if (_matcher.Distances is { } distances)
         {
-            return _matcher.Enumerate().OrderBy(candidate => distances[candidate.Key]);
+            return _matcher.Enumerate()
+                .OrderBy(candidate => distances[candidate.Key])
+                .ThenBy(candidate => candidate.Key, KeyOrder);
         }
 
-        if (_matcher.IsInKeyOrder || _matcher.Estimate(Ranking.MaxReordered) == Ranking.MaxReordered)
-        {
-            return _matcher.Enumerate();
-        }
-
-        return _matcher.Enumerate().OrderBy(
-            candidate => candidate.Key,
-            Comparer<ReadOnlyMemory<byte>>.Create((left, right) => left.Span.SequenceCompareTo(right.Span)));
+        return _matcher.IsInKeyOrder || _matcher.Estimate(Ranking.MaxReordered) == Ranking.MaxReordered
+            ? _matcher.Enumerate()
+            : _matcher.Enumerate().OrderBy(candidate => candidate.Key, KeyOrder);
     }
 
     private long CountMatches() => _matcher.Count() ?? _matcher.Enumerate().LongCount();

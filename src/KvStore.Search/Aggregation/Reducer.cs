@@ -7,8 +7,8 @@ internal abstract class Reducer
 
     /// <summary>Parses a reducer's arguments, and returns what creates an instance for each group.</summary>
     /// <param name="name">In upper case.</param>
-    /// <param name="readProperty">Reads the name of a property, and returns its position in a row.</param>
-    public static Func<Reducer> Parse(string name, ArgumentReader arguments, Func<ArgumentReader, int> readProperty)
+    /// <param name="readProperty">Reads the name of a property, and finds it.</param>
+    public static Func<Reducer> Parse(string name, ArgumentReader arguments, Func<ArgumentReader, SortKey> readProperty)
     {
         var create = name switch
         {
@@ -20,30 +20,33 @@ internal abstract class Reducer
             "STDDEV" => OfNumbers(numbers => numbers.StandardDeviation),
             "COUNT_DISTINCT" or "COUNT_DISTINCTISH" => OfDistinctValues(values => values.Length),
             "TOLIST" => OfDistinctValues(PropertyValue.List),
-            "QUANTILE" => Quantile(readProperty(arguments), arguments.ReadNumber(max: 1)),
-            "RANDOM_SAMPLE" => RandomSample(readProperty(arguments), arguments.ReadInteger(max: int.MaxValue)),
-            "FIRST_VALUE" => FirstValue(readProperty(arguments)),
+            "QUANTILE" => Quantile(ReadPosition(), arguments.ReadNumber(max: 1)),
+            "RANDOM_SAMPLE" => RandomSample(ReadPosition(), arguments.ReadInteger(max: int.MaxValue)),
+            "FIRST_VALUE" => FirstValue(ReadPosition()),
             _ => throw new CommandException($"No such reducer: {name}"),
         };
         return arguments.HasMore ? throw arguments.Fail($"{name} has too many arguments") : create;
 
+        int ReadPosition() => readProperty(arguments).Property;
+
         Func<Reducer> OfNumbers(Func<Statistics, double> select)
         {
-            var property = readProperty(arguments);
+            var property = ReadPosition();
             return () => new Statistics(property, select);
         }
 
         Func<Reducer> OfDistinctValues(Func<PropertyValue[], PropertyValue> finish)
         {
-            var property = readProperty(arguments);
+            var property = ReadPosition();
             return () => new Collector(property, isDistinct: true, finish);
         }
 
         Func<Reducer> FirstValue(int property)
         {
-            int? by = arguments.TryRead("BY") ? readProperty(arguments) : null;
-            var isDescending = by is not null && !arguments.TryRead("ASC") && arguments.TryRead("DESC");
-            return () => new First(property, by, isDescending);
+            var by = arguments.TryRead("BY")
+                ? readProperty(arguments) with { IsDescending = !arguments.TryRead("ASC") && arguments.TryRead("DESC") }
+                : null;
+            return () => new First(property, by);
         }
 
         static Func<Reducer> Quantile(int property, double fraction) =>
@@ -154,7 +157,7 @@ internal abstract class Reducer
     }
 
     /// <param name="by">The property that decides which row is first; null for the order of the rows.</param>
-    private sealed class First(int property, int? by, bool isDescending) : Reducer
+    private sealed class First(int property, SortKey? by) : Reducer
     {
         private PropertyValue? _value;
         private PropertyValue _sortValue;
@@ -163,9 +166,10 @@ internal abstract class Reducer
 
         public override void Add(PropertyValue[] row, Meter meter)
         {
-            var sortValue = by is null ? default : row[by.Value];
+            var sortValue = by?.Read(row, meter) ?? default;
+            var sign = by is { IsDescending: true } ? -1 : 1;
             var isBefore = sortValue.HasValue
-                && (!_sortValue.HasValue || PropertyValue.Compare(sortValue, _sortValue) * (isDescending ? -1 : 1) < 0);
+                && (!_sortValue.HasValue || sign * PropertyValue.Compare(sortValue, _sortValue) < 0);
             if (_value is null || isBefore)
             {
                 meter.Retain(row[property].Bytes + sortValue.Bytes - (_value?.Bytes ?? 0) - _sortValue.Bytes);

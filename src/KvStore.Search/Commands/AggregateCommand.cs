@@ -177,7 +177,7 @@ internal sealed class AggregateCommand(QueryContext context, QueryOptions option
         Pipeline.CheckWidth(names.Count + reducers.Count);
         _steps.Add(pipeline => pipeline.Group(names, reducers.ConvertAll(reducer => (
             reducer.Name,
-            Reducer.Parse(reducer.Function, reducer.Arguments, list => pipeline.Find(ReadProperty(list)))))));
+            Reducer.Parse(reducer.Function, reducer.Arguments, list => pipeline.FindSortKey(ReadProperty(list)))))));
     }
 
     private Reply Aggregate(Transaction txn, ReadOnlyMemory<byte> query)

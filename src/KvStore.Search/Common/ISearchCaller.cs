@@ -6,7 +6,7 @@ public interface ISearchCaller : IDataCaller
     /// <inheritdoc cref="IDataCaller.Require"/>
     static new ISearchCaller Require(Transaction txn) => txn.Caller as ISearchCaller ?? throw CreateUnknownError();
 
-    /// <summary>Returns a text that identifies the client's user, and changes with that user's rules.</summary>
+    /// <summary>Returns a short text that identifies the client's user, and changes with that user's rules.</summary>
     string DescribeUser();
 
     /// <summary>Returns whether a request has an access to every key that starts with a prefix.</summary>

@@ -5,7 +5,6 @@ internal static class SchemaParser
 {
     public const int MaxFields = 255;
 
-
     /// <summary>Returns the definition of an index. It is parsed once for each catalog.</summary>
     public static IndexSchema GetSchema(this StoredIndex index) => (IndexSchema)(index.Schema ??=
         Parse(new ArgumentReader(Arguments.Create([.. index.Arguments.Select(argument => argument.Memory)]), 0)));

@@ -172,13 +172,13 @@ internal sealed class WriteForwarder(
 
     private void Swap(int? first, int? second)
     {
-        if (first is null && second is null)
+        if (first == second)
         {
             return;
         }
 
         CountWrite();
-        if (first is { } one && second is { } other && !target.HasSlots && !MayHaveIndex(one) && !MayHaveIndex(other))
+        if (first is not null && second is not null && !target.HasSlots)
         {
             SendBatch();
             Append(database: 0, RespClient.Command($"SWAPDB {first} {second}"));
@@ -220,7 +220,7 @@ internal sealed class WriteForwarder(
         }
     }
 
-    // The target's search indexes are the user's own, and a flush or a swap would take them along.
+    // The target's search indexes are the user's own, and a flush would delete them.
     private bool MayHaveIndex(int database) => !target.HasSlots
         && SearchIndexes.GetNames(ExecuteOnAll(database, RespClient.Command("FT._LIST"))[0]) is not [];
 

@@ -1,4 +1,5 @@
 using KvStore.Node.Execution;
+using KvStore.Transport;
 
 namespace KvStore.Node.Listeners;
 
@@ -18,13 +19,12 @@ internal static class WriteSpanExtensions
 
         if (result is WriteResult.Unknown unknown)
         {
-            span.SetStatus(
-                ActivityStatusCode.Error,
-                $"{unknown.ReplicatedTo} of {unknown.WriteQuorum} confirmations: {unknown.Reason}");
+            span.SetError(
+                result.Outcome, $"{unknown.ReplicatedTo} of {unknown.WriteQuorum} confirmations: {unknown.Reason}");
         }
         else if (result is WriteResult.Rejected rejected)
         {
-            span.SetStatus(ActivityStatusCode.Error, rejected.Reason);
+            span.SetError(result.Outcome, rejected.Reason);
         }
     }
 }

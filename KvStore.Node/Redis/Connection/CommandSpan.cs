@@ -1,6 +1,7 @@
 using System.Net;
 using KvStore.Node.Telemetry;
 using KvStore.Resp;
+using KvStore.Transport;
 
 namespace KvStore.Node.Redis;
 
@@ -8,6 +9,7 @@ namespace KvStore.Node.Redis;
 internal static class CommandSpan
 {
     private const int MaxNameLength = 128;
+    private const int MaxCodeLength = 20;
 
     /// <summary>Starts the span, in the client's trace if it has named one.</summary>
     /// <param name="key">The first key; empty if there is none. No other argument is recorded.</param>
@@ -34,5 +36,18 @@ internal static class CommandSpan
             .SetTag("user.name", connection.Session.User?.Name)
             .SetTag("kvstore.client.id", connection.Id)
             .SetTag("kvstore.client.name", clientName.Length > 0 ? clientName : null);
+    }
+
+    /// <summary>Marks the span as failed by an error reply, whose text can quote values and is left out.</summary>
+    public static void SetReply(Activity span, Reply reply)
+    {
+        if (reply.Kind == ReplyKind.Error)
+        {
+            // A script can choose any text.
+            var text = reply.Text.Span;
+            var length = text.IndexOfAnyExceptInRange((byte)'A', (byte)'Z') is >= 0 and var end ? end : text.Length;
+            var code = length is > 1 and <= MaxCodeLength ? Encoding.ASCII.GetString(text[..length]) : "ERR";
+            span.SetTag("db.response.status_code", code).SetError(code, description: null);
+        }
     }
 }

@@ -447,8 +447,13 @@ internal sealed class SubmittedCommand : PendingCommand, IPendingReply, IRelayed
         var success = result as WriteResult.Success;
         var duration = server.Time.GetElapsedTime(ArrivedAt, _answeredAt);
         server.Metrics.RecordWrite(result.Outcome, duration, success?.Lag ?? default);
-        _span?.SetWriteOutcome(result);
-        _span?.Dispose();
+        if (_span is not null)
+        {
+            CommandSpan.SetReply(_span, result is WriteResult.Success or WriteResult.Unchanged ? _reply : Reply.Ok);
+            _span.SetWriteOutcome(result);
+            _span.Dispose();
+        }
+
         if (result is WriteResult.Logged { Index: var index } && index > _connection.LastWrite.Index)
         {
             _connection.LastWrite = (index, success?.ReplicatedTo ?? 0);

@@ -1,5 +1,6 @@
 using KvStore.Node.Telemetry;
 using KvStore.Storage;
+using KvStore.Transport;
 
 namespace KvStore.Node.Replication;
 
@@ -61,7 +62,7 @@ internal sealed class WriteTimeline(TimeProvider time)
             // A span of the previous write is exported only if it is stopped.
             if (times.Span is { IsStopped: false } span)
             {
-                span.SetStatus(ActivityStatusCode.Error, "The follower did not acknowledge the write in time.");
+                span.SetError("timeout", "The follower did not acknowledge the write in time.");
                 span.Dispose();
             }
         }
@@ -138,7 +139,7 @@ internal sealed class WriteTimeline(TimeProvider time)
         CompletedAt = now;
         if (unknownReason is not null)
         {
-            _quorumSpan?.SetStatus(ActivityStatusCode.Error, unknownReason);
+            _quorumSpan?.SetError("unknown", unknownReason);
         }
 
         _quorumSpan?.Dispose();

@@ -218,6 +218,23 @@ public sealed class WriteTraceTests : IAsyncLifetime
         Assert.Equal(2L, request.Attributes["kvstore.write_quorum"]);
         Assert.StartsWith("1 of 2 confirmations: ", request.StatusMessage, StringComparison.Ordinal);
         Assert.Equal(ActivityStatusCode.Error, Assert.Single(spans, span => span.Name == WaitSpanName).Status);
+        Assert.All(
+            spans.Where(span => span.Status == ActivityStatusCode.Error),
+            span => Assert.Contains("error.type", span.Attributes.Keys));
+    }
+
+    [Fact]
+    public async Task A_Redis_write_that_gets_an_error_has_its_code_as_the_type()
+    {
+        await using var cluster = await StartClusterAsync(size: 1, settings: []);
+        using var redis = await cluster.Leader.ConnectRedisAsync();
+
+        await redis.ExecutePipelineAsync("SET k v", $"TRACEPARENT {CreateTraceParent()}", "LPUSH k v");
+
+        var span = await WaitForSpanAsync("LPUSH");
+        Assert.Equal(ActivityStatusCode.Error, span.Status);
+        Assert.Equal("WRONGTYPE", span.Attributes["error.type"]);
+        Assert.Equal("WRONGTYPE", span.Attributes["db.response.status_code"]);
     }
 
     private string CreateTraceParent() => $"00-{_traceId}-{ActivitySpanId.CreateRandom()}-01";

@@ -1,3 +1,5 @@
+using KvStore.Transport;
+
 namespace KvStore.Proxy;
 
 /// <summary>Names the spans of relayed requests, and records how long a failover has held requests up.</summary>
@@ -27,7 +29,7 @@ internal static class ProxyTracing
         span?.SetTag("kvstore.leader", leaderId);
         if (leaderId is null)
         {
-            span?.SetStatus(ActivityStatusCode.Error, "No leader took the request.");
+            span?.SetError("no_leader", "No leader took the request.");
         }
     }
 

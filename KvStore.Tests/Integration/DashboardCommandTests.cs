@@ -37,6 +37,44 @@ public sealed class DashboardCommandTests(AppHostFixture fixture, ITestOutputHel
     }
 
     [Fact]
+    public async Task Each_command_that_fails_says_why()
+    {
+        await AssertFailsAsync("kvstore", "backup", "Backups are not configured. Set BACKUP_URL");
+        await AssertFailsAsync("kvstore", "set-quorum", "between 1 and 5", ("quorum", 6));
+        await AssertFailsAsync("kvstore", "set-lag", "0 <= minimum <= maximum < 2500 ms", ("min", 9), ("max", 1));
+        await AssertFailsAsync("kvstore", "hand-over", "'<b>' is not a follower. Use one of", ("node", "<b>"));
+        await AssertFailsAsync("kvstore", "cut-off", "from 1 to 600", ("node", "follower1"), ("seconds", 0));
+        await AssertFailsAsync("kvstore", "remove-member", "'absent' is not a member", ("node", "absent"));
+        await AssertFailsAsync("leader", "pause", "'leader' is not a follower");
+        await AssertFailsAsync("leader", "resume", "'leader' is not a follower");
+        await AssertFailsAsync("follower1", "cut-off", "from 1 to 600", ("seconds", 601));
+
+        async Task AssertFailsAsync(string resource, string command, string text, params (string, object)[] arguments)
+        {
+            var result = await Cluster.TryExecuteAsync(resource, command, arguments);
+            Assert.False(result.Success, command);
+            Assert.Contains(text, result.Message);
+        }
+    }
+
+    [Fact]
+    public async Task A_node_that_is_stopped_and_started_rejoins_with_its_data()
+    {
+        var node = Cluster.Followers[2];
+        (await Cluster.Primary.Client.PutKeyAsync("before the stop", "1")).AssertOk();
+
+        await Cluster.ExecuteAsync(node.Id, KnownResourceCommands.StopCommand);
+        await Cluster.WaitForExitAsync(node);
+        (await Cluster.Primary.Client.PutKeyAsync("while stopped", "2")).AssertOk();
+        await Cluster.StartAsync(node);
+        await Cluster.WaitUntilResourceIsHealthyAsync(node.Id);
+        await Cluster.WaitForConvergenceAsync();
+
+        Assert.Equal("1", await node.Client.GetValueAsync("before the stop"));
+        Assert.Equal("2", await node.Client.GetValueAsync("while stopped"));
+    }
+
+    [Fact]
     public async Task An_isolated_node_rejoins_and_leadership_can_be_transferred()
     {
         var next = Cluster.Followers[0];

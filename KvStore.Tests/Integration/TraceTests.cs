@@ -1,3 +1,7 @@
+using KvStore.Client;
+using KvStore.Web;
+using Microsoft.Extensions.Configuration;
+
 namespace KvStore.Tests.Integration;
 
 /// <summary>Checks that trace context follows a write through replication.</summary>
@@ -18,6 +22,25 @@ public sealed class TraceTests(AppHostFixture fixture, ITestOutputHelper output)
         var relay = Assert.Single(spans, span => span.ParentSpanId == clientSpan);
         Assert.Equal((Cluster.Primary.Id, "POST /keys"), (relay.ServiceName, relay.Name));
         Assert.Equal(Cluster.Leader.Id, Assert.Single(spans, span => span.ParentSpanId == relay.SpanId).ServiceName);
+    }
+
+    [Fact]
+    public async Task The_link_of_the_cluster_page_names_the_trace_that_has_the_write()
+    {
+        var client = new NodeClient(Cluster.Leader.Client);
+        var page = WebOptions.Read(new ConfigurationBuilder()
+            .AddCommandLine(["--NODES=leader=http://leader", "--ASPIRE_DASHBOARD_URL=http://localhost:18888"])
+            .Build());
+        var write = await client.WriteAsync(
+            Cluster.Leader.Address, new("linked", "value"), ActivityTraceId.CreateRandom(), TestRun.Token);
+
+        var status = await client.GetWriteStatusAsync(Cluster.Leader.Address, write.Version, write.Term, TestRun.Token);
+        var spans = await Fixture.Telemetry.WaitForTraceAsync(
+            trace => trace.Any(span => span.Kind == ActivityKind.Server
+                && Equals(span.Attributes.GetValueOrDefault("kvstore.version"), write.Version)),
+            Eventually.Deadline);
+
+        Assert.Equal($"http://localhost:18888/traces/detail/{spans[0].TraceId}", $"{page.GetTraceUrl(status.TraceId)}");
     }
 
     [Fact]

@@ -36,7 +36,7 @@ public sealed class ClusterPageTests : BrowserTest
         await Expect(GetNodeCard(page, "follower2")).ToContainTextAsync("Up to date.");
         await Cluster.WaitForConvergenceAsync(); // The button compares only once.
         await GetButton(page, "Compare replicas").ClickAsync();
-        await Expect(page.GetByText("All replicas are identical.")).ToBeVisibleAsync();
+        await Expect(page.GetByText("All replicas were identical at index")).ToBeVisibleAsync();
         Assert.Empty(BrowserErrors);
     }
 
@@ -68,11 +68,83 @@ public sealed class ClusterPageTests : BrowserTest
         await GetButton(page, "Isolate the leader for 20 s").ClickAsync();
         await Expect(GetNodeCard(page, "leader")).ToHaveAttributeAsync("data-state", "isolated");
         await Expect(page.Locator(".events")).ToContainTextAsync("Two nodes claim leadership");
-        await Expect(page.Locator(".events")).ToContainTextAsync("leader becomes leader again");
+        await Expect(page.Locator(".events")).ToContainTextAsync("Node leader becomes the leader again");
         await Expect(page.Locator(".leader-change")).ToContainTextAsync("because leader is the preferred leader");
         await Expect(page.Locator(".last-failover")).ToContainTextAsync("because the connection to leader closed");
         await Expect(page.Locator(".last-failover li")).ToHaveCountAsync(5);
         Assert.Empty(BrowserErrors);
+    }
+
+    [Fact]
+    public async Task A_slider_that_moves_the_other_says_so()
+    {
+        var page = await OpenPageAsync(PhoneWidth);
+
+        await TabToAsync(page, GetSlider(page, "Minimum simulated lag"));
+        await page.Keyboard.PressAsync("ArrowRight");
+        await Expect(page.Locator(".lag-notice")).ToContainTextAsync("The maximum was raised to 10 ms too");
+        await Expect(GetSlider(page, "Maximum simulated lag")).ToHaveValueAsync("10");
+        await page.Keyboard.PressAsync("Tab");
+        await page.Keyboard.PressAsync("ArrowLeft");
+
+        await Expect(page.Locator(".lag-notice")).ToContainTextAsync("The minimum was lowered to 0 ms too");
+        await Expect(GetSlider(page, "Minimum simulated lag")).ToHaveValueAsync("0");
+        await AssertUsableAsync(page);
+    }
+
+    [Fact]
+    public async Task A_refused_write_has_no_timeline()
+    {
+        var page = await OpenPageAsync(PhoneWidth);
+        await ActivateAsync(page, "Write");
+        await Expect(page.Locator(".write-timeline")).ToContainTextAsync("key city");
+
+        Assert.Equal("+OK", await ExecuteAsync("CONFIG SET maxmemory 1"));
+        await TypeAsync(page, page.GetByLabel("Key"), "river");
+        await page.Keyboard.PressAsync("Enter");
+
+        await Expect(page.Locator("[aria-labelledby=try] p.error")).ToBeVisibleAsync();
+        await Expect(page.Locator(".write-timeline")).ToHaveCountAsync(0);
+        await AssertUsableAsync(page);
+    }
+
+    [Fact]
+    public async Task Without_a_leader_nobody_can_be_isolated()
+    {
+        var page = await OpenPageAsync(PhoneWidth);
+
+        foreach (var node in Cluster.Nodes.Reverse().Take(4).Append(Cluster.Leader).ToList())
+        {
+            await Cluster.StopNodeAsync(node.Id);
+        }
+
+        await Expect(page.Locator(".leader-status")).ToHaveTextAsync("The cluster has no leader.");
+        await Expect(GetButton(page, "Isolate the leader for 20 s")).ToBeDisabledAsync();
+        await Expect(page.GetByText("Nobody leads, so there is no leader to isolate.")).ToBeVisibleAsync();
+        await AssertUsableAsync(page);
+    }
+
+    [Fact]
+    public async Task The_page_says_why_the_preferred_leader_waits()
+    {
+        var page = await OpenPageAsync(PhoneWidth);
+        var preferred = Cluster.Leader;
+
+        // Each failure doubles the cooldown, until the page cannot miss it.
+        await Eventually.IsTrueAsync("a cooldown", async () =>
+        {
+            if (Web.Monitor.Current.Leader is { Id: "leader" } leader && !Web.Monitor.Failover.IsInProgress)
+            {
+                await Web.Monitor.IsolateAsync(leader, seconds: 2, TestRun.Token);
+            }
+
+            return await page.Locator("main:has(.preferred:has-text('cooldown')) .events:has-text('cooldown')")
+                .IsVisibleAsync();
+        });
+
+        await AssertUsableAsync(page);
+        await Expect(GetNodeCard(page, preferred.Id).Locator(".state")).ToHaveTextAsync("leads");
+        await Expect(page.Locator(".events")).ToContainTextAsync(new Regex(@"Node follower\d handed over"));
     }
 
     [Fact]
@@ -87,13 +159,8 @@ public sealed class ClusterPageTests : BrowserTest
             var page = await OpenPageAsync(width, colorScheme);
             await Expect(page.Locator(".timeline .quorum")).ToBeVisibleAsync();
 
-            Assert.Equal(width, await page.EvaluateAsync<int>("document.documentElement.scrollWidth"));
-            var violations = (await page.RunAxe()).Violations;
-            Assert.Empty(violations.Select(
-                violation => $"{violation.Help}: {string.Join(' ', violation.Nodes.Select(node => node.Html))}"));
+            await AssertUsableAsync(page);
         }
-
-        Assert.Empty(BrowserErrors);
     }
 
     [Fact]
@@ -134,10 +201,4 @@ public sealed class ClusterPageTests : BrowserTest
 
     private static ILocator GetLatestRead(IPage page, string node) =>
         page.GetByRole(AriaRole.Row).Filter(new() { HasText = node }).Locator("td").Nth(1);
-
-    private static ILocator GetSlider(IPage page, string name) =>
-        page.GetByRole(AriaRole.Slider, new() { Name = name });
-
-    private static ILocator GetNodeCard(IPage page, string node) =>
-        page.GetByRole(AriaRole.Article, new() { Name = node, Exact = true });
 }

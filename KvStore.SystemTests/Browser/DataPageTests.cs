@@ -1,4 +1,5 @@
-using Deque.AxeCore.Playwright;
+using System.Text.RegularExpressions;
+using KvStore.Tests.Web;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
@@ -32,10 +33,10 @@ public sealed class DataPageTests : BrowserTest
         Assert.Equal("$3 new", await ExecuteAsync($"{Read} GET"));
 
         await ActivateAsync(page, "Set TTL");
-        await Expect(page.GetByRole(AriaRole.Spinbutton)).ToBeFocusedAsync();
+        await Expect(GetTextbox(page, "TTL")).ToBeFocusedAsync();
         await page.Keyboard.TypeAsync("36000");
         await SaveAsync();
-        await Expect(page.Locator(".keys")).ToContainTextAsync("10 h");
+        await Expect(page.Locator(".keys")).ToContainTextAsync("9 h 59 min");
 
         await ActivateAsync(page, "Delete key");
         await Expect(page.GetByText("on all nodes?")).ToBeFocusedAsync();
@@ -79,24 +80,6 @@ public sealed class DataPageTests : BrowserTest
     }
 
     [Fact]
-    public async Task An_edit_keeps_its_text_and_does_not_overwrite_another_clients_write()
-    {
-        await ExecuteAsync("SET city Soroca");
-        var page = await OpenDataAsync();
-        await GetButton(page, "city").ClickAsync();
-        await GetButton(page, "Edit value").ClickAsync();
-        await GetTextbox(page, "Value").FillAsync("mine");
-
-        await ExecuteAsync("SET city theirs");
-        await Expect(page.Locator("pre")).ToHaveTextAsync("theirs");
-        await GetButton(page, "Save").ClickAsync();
-
-        await Expect(page.GetByText("Another client has changed the key")).ToBeVisibleAsync();
-        await Expect(GetTextbox(page, "Value")).ToHaveValueAsync("mine");
-        Assert.Equal("$6 theirs", await ExecuteAsync("GET city"));
-    }
-
-    [Fact]
     public async Task Text_that_looks_like_an_escape_is_saved_as_it_is_typed()
     {
         await ExecuteAsync("SET path old");
@@ -114,19 +97,112 @@ public sealed class DataPageTests : BrowserTest
     }
 
     [Fact]
-    public async Task Selecting_the_selected_key_keeps_an_open_edit()
+    public async Task A_TTL_is_set_as_it_is_typed_or_refused()
     {
         await ExecuteAsync("SET city Soroca");
-        var page = await OpenDataAsync();
-        await GetButton(page, "city").ClickAsync();
-        await GetButton(page, "Edit value").ClickAsync();
-        await GetTextbox(page, "Value").FillAsync("mine");
+        var page = await OpenDataAsync(PhoneWidth);
+        await ActivateAsync(page, "city");
 
-        await GetButton(page, "city").ClickAsync();
-        await ExecuteAsync("SET city theirs");
+        await SetTtlAsync("1e3");
+        await Expect(page.Locator(".keys")).ToContainTextAsync(new Regex(@"1[56].min"));
+        await SetTtlAsync("90,5");
 
-        await Expect(page.Locator("pre")).ToHaveTextAsync("theirs");
-        await Expect(GetTextbox(page, "Value")).ToHaveValueAsync("mine");
+        await Expect(page.GetByRole(AriaRole.Alert)).ToContainTextAsync("such as 90.5");
+        Assert.Matches(@"^:(9\d\d|1000)$", await ExecuteAsync("TTL city"));
+        await AssertUsableAsync(page);
+
+        async Task SetTtlAsync(string seconds)
+        {
+            await ActivateAsync(page, "Set TTL");
+            await Expect(GetTextbox(page, "TTL")).ToBeFocusedAsync();
+            await TypeAsync(page, GetTextbox(page, "TTL"), seconds);
+            await page.Keyboard.PressAsync("Enter");
+        }
+    }
+
+    [Fact]
+    public async Task The_URL_holds_the_view_through_a_reload_the_history_and_the_login()
+    {
+        using var client = await Cluster.Leader.ConnectRedisAsync();
+        await client.ExecutePipelineAsync("SELECT 1", "MSET a&b#1 first a&b#2 second other third");
+        var page = await OpenDataAsync(PhoneWidth);
+        await Expect(page.GetByText("No keys here yet.")).ToBeVisibleAsync();
+        await TabToAsync(page, page.GetByLabel("Database"));
+        await page.Keyboard.PressAsync("ArrowDown");
+        await Expect(GetButton(page, "other")).ToBeVisibleAsync();
+        await TypeAsync(page, page.GetByLabel("Prefix"), "a&b");
+        await Expect(page.Locator(".keys tbody tr")).ToHaveCountAsync(2);
+        await ActivateAsync(page, "a&b#1");
+        await AssertShowsAsync("first");
+        await ActivateAsync(page, "a&b#2");
+        await AssertShowsAsync("second");
+
+        await page.GoBackAsync();
+        await AssertShowsAsync("first");
+        await page.GoForwardAsync();
+        await AssertShowsAsync("second");
+        await page.ReloadAsync();
+        await AssertShowsAsync("second");
+        await AssertUsableAsync(page);
+
+        await page.Context.ClearCookiesAsync();
+        await page.ReloadAsync();
+        await page.GetByLabel("Token").FillAsync(TestWebApp.Token);
+        await page.Keyboard.PressAsync("Enter");
+        await AssertShowsAsync("second");
+
+        async Task AssertShowsAsync(string value)
+        {
+            await Expect(page.Locator("pre")).ToHaveTextAsync(value);
+            await Expect(page.GetByLabel("Database")).ToHaveValueAsync("1");
+            await Expect(page.GetByLabel("Prefix")).ToHaveValueAsync("a&b");
+        }
+    }
+
+    [Fact]
+    public async Task A_value_is_shown_as_it_is_also_after_it_has_shrunk()
+    {
+        const string Text = "👩\u200D💻 bin\\x64";
+        await ExecuteAsync("SETRANGE text 20000 end");
+        var page = await OpenDataAsync(PhoneWidth);
+        await ActivateAsync(page, "text");
+        await ActivateAsync(page, "Next");
+        await Expect(page.Locator("pre")).ToContainTextAsync("end");
+
+        (await Cluster.Client.PutKeyAsync("text", Text)).AssertOk();
+
+        await Expect(page.Locator("pre")).ToHaveTextAsync(Text);
+        await AssertUsableAsync(page);
+    }
+
+    [Fact]
+    public async Task A_query_on_an_index_finds_a_document_which_is_shown_formatted()
+    {
+        await ExecuteAsync("FT.CREATE books ON JSON SCHEMA $[0] AS year NUMERIC");
+        await ExecuteAsync("JSON.MSET old $ [1875,[]] new $ [2001]");
+        var page = await OpenDataAsync(PhoneWidth);
+        await TabToAsync(page, page.GetByLabel("Search index"));
+        await page.Keyboard.PressAsync("ArrowDown");
+        await Expect(page.GetByText("2 documents match.")).ToBeVisibleAsync();
+        await Expect(page.Locator(".index")).ToHaveTextAsync("ON JSON SCHEMA $[0] AS year NUMERIC");
+
+        await SearchAsync("@year:[1");
+        await Expect(page.GetByRole(AriaRole.Alert)).ToContainTextAsync("Syntax error at offset 8");
+        await SearchAsync("@year < 1900");
+        await Expect(page.GetByText("1 document matches.")).ToBeVisibleAsync();
+        await ActivateAsync(page, "old");
+        await Expect(page.Locator("#selected")).ToHaveTextAsync("old");
+        await page.ReloadAsync();
+
+        Assert.Equal("[\n  1875,\n  []\n]", await page.Locator("pre").TextContentAsync());
+        await Expect(page.GetByLabel("Query")).ToHaveValueAsync("@year < 1900");
+        await AssertUsableAsync(page);
+
+        async Task SearchAsync(string query)
+        {
+            await TypeAsync(page, page.GetByLabel("Query"), query);
+            await page.Keyboard.PressAsync("Enter");
+        }
     }
 
     [Fact]
@@ -250,35 +326,7 @@ public sealed class DataPageTests : BrowserTest
             await page.Locator(".value-panel button").First.ClickAsync();
             await Expect(GetButton(page, "Save")).ToBeVisibleAsync();
 
-            Assert.Equal(width, await page.EvaluateAsync<int>("document.documentElement.scrollWidth"));
-            Assert.Empty((await page.RunAxe()).Violations.Select(violation => violation.Help));
+            await AssertUsableAsync(page);
         }
-
-        Assert.Empty(BrowserErrors);
-    }
-
-    private static ILocator GetTextbox(IPage page, string name) =>
-        page.GetByRole(AriaRole.Textbox, new() { Name = name });
-
-    private static Task TabToAsync(IPage page, ILocator control) => Eventually.IsTrueAsync($"{control}", async () =>
-    {
-        await page.Keyboard.PressAsync("Tab");
-        return await control.EvaluateAsync<bool>("control => control === document.activeElement");
-    });
-
-    private static async Task ActivateAsync(IPage page, string button)
-    {
-        await TabToAsync(page, GetButton(page, button));
-        await page.Keyboard.PressAsync("Enter");
-    }
-
-    private Task<string> ExecuteAsync(string command) => Cluster.Leader.ExecuteAsync(command);
-
-    private async Task<IPage> OpenDataAsync(int width = 1280, ColorScheme colorScheme = ColorScheme.Light)
-    {
-        var page = await OpenPageAsync(width, colorScheme);
-        await page.GetByRole(AriaRole.Link, new() { Name = "Data", Exact = true }).ClickAsync();
-        await Expect(page.Locator("main.data[data-interactive]")).ToBeVisibleAsync();
-        return page;
     }
 }

@@ -27,6 +27,26 @@ public sealed class ByteTextTests
         Assert.False(ByteText.IsText([0x61, 0xFF]));
     }
 
+    [Theory]
+    [InlineData(@"bin\x64\Release")]
+    [InlineData("👩\u200D💻 🏴\U000E0067\U000E0062\U000E007F")]
+    public void A_value_that_is_text_is_displayed_as_it_is(string text) =>
+        Assert.Equal(text, ByteText.Display(Encoding.UTF8.GetBytes(text)));
+
+    [Fact]
+    public void JSON_is_indented_outside_its_strings() => Assert.Equal(
+        """
+        {
+          "a\"{": [
+            1,
+            "\\",
+            {}
+          ],
+          "😀": []
+        }
+        """,
+        JsonLayout.Indent("""{"a\"{":[1,"\\",{}],"😀":[]}"""));
+
     [Fact]
     public void Text_stays_readable()
     {

@@ -33,6 +33,16 @@ public sealed class DataViewTests
         Assert.Equal(["leader", "follower1"], view.Replicas.Select(replica => replica.Node.Id));
     }
 
+    [Fact]
+    public void A_URL_holds_any_bytes_of_a_query()
+    {
+        var query = new DataQuery(3, Prefix: [.. @"a&b=#\x+ "u8]) { Key = [0xFF, 0], Index = [], Search = "%a%" };
+
+        var read = DataQuery.FromUrl($"http://page/{query.ToUrl()}");
+
+        Assert.Equivalent(query, read, strict: true);
+    }
+
     private static object Respond(string request) => request.Contains("/value", StringComparison.Ordinal)
         ? new ValuePage(Key: null, [], Next: null)
         : new KeyPage([], [], HasMore: false, Version: 1);

@@ -27,13 +27,13 @@ public sealed class FailoverTimelineTests
 
         Assert.Equal(
             [
-                "The followers lose contact with a",
-                "b starts an election for term 2",
-                "b becomes leader in term 2",
+                "The followers lose contact with node a",
+                "Node b starts an election for term 2",
+                "Node b becomes the leader in term 2",
                 "Two nodes claim leadership: a and b",
-                "a rejoins as a follower of b",
-                "a discards its uncommitted writes",
-                "a becomes leader again in term 3",
+                "Node a rejoins as a follower of b",
+                "Node a discards its uncommitted writes",
+                "Node a becomes the leader again in term 3",
             ],
             Titles);
         Assert.Equal([0, 1, 2, 2, 4, 4, 5], _timeline.Events.Select(item => item.Elapsed.TotalSeconds));
@@ -47,7 +47,7 @@ public sealed class FailoverTimelineTests
         Observe(Leader(1, 7), Follower("a", 1, 7), Follower("a", 1, 7));
         Observe(null, Leader(2, 8), Follower("b", 2, 8));
 
-        Assert.Equal(["b becomes leader in term 2"], Titles);
+        Assert.Equal(["Node b becomes the leader in term 2"], Titles);
         Assert.DoesNotContain("voted", _timeline.Events[0].Details, StringComparison.Ordinal);
     }
 
@@ -60,7 +60,11 @@ public sealed class FailoverTimelineTests
         Observe(Follower("b", 2, 8), Leader(2, 8), Follower("b", 2, 8));
 
         Assert.Equal(
-            ["b becomes leader in term 2", "Two nodes claim leadership: a and b", "a rejoins as a follower of b"],
+            [
+                "Node b becomes the leader in term 2",
+                "Two nodes claim leadership: a and b",
+                "Node a rejoins as a follower of b",
+            ],
             Titles);
         Assert.DoesNotContain("write", _timeline.Events[1].Details, StringComparison.Ordinal);
     }
@@ -83,6 +87,22 @@ public sealed class FailoverTimelineTests
         Assert.DoesNotContain("accepted", _timeline.Events[1].Details, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("preferred", 2, "Node `a` handed over")]
+    [InlineData("stopping", 2, "Node `a` handed over")]
+    [InlineData("preferred", 4, "Its predecessor handed over")] // Another node has led between two polls.
+    public void A_hand_over_is_credited_only_to_a_known_predecessor(string reason, long term, string details)
+    {
+        var leader = StubNodes.CreateStatus("leader", "b", term, 8) with { LeaderChange = new(reason, "a said so") };
+
+        Observe(Leader(1, 7), Follower("a", 1, 7), Follower("a", 1, 7));
+        Observe(Leader(1, 7), leader, Follower("b", term, 8));
+        Observe(Follower("b", term, 8), leader, Follower("b", term, 8));
+
+        Assert.Equal([$"Node b becomes the leader in term {term}"], Titles);
+        Assert.StartsWith($"It was elected because `a` said so. {details}", _timeline.Events[0].Details);
+    }
+
     [Fact]
     public void One_follower_losing_contact_is_not_a_failover()
     {
@@ -99,7 +119,7 @@ public sealed class FailoverTimelineTests
         ObserveCompleteFailover();
         Observe(null, Follower(null, 3, 9), Follower(null, 3, 9));
 
-        Assert.Equal(["The followers lose contact with a"], Titles);
+        Assert.Equal(["The followers lose contact with node a"], Titles);
         Assert.Equal(TimeSpan.Zero, _timeline.Events[0].Elapsed);
         Assert.Contains("This page cannot reach it either", _timeline.Events[0].Details, StringComparison.Ordinal);
     }
@@ -117,7 +137,7 @@ public sealed class FailoverTimelineTests
         _timeline.Update(new ClusterStatus(remaining), Start);
         _timeline.Update(new ClusterStatus(remaining), Start);
 
-        Assert.Equal(["b becomes leader in term 2"], Titles);
+        Assert.Equal(["Node b becomes the leader in term 2"], Titles);
         Assert.False(_timeline.IsInProgress);
     }
 

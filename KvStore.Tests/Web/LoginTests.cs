@@ -59,6 +59,21 @@ public sealed class LoginTests(LoginTests.Fixture fixture) : IClassFixture<Login
     }
 
     [Theory]
+    [InlineData("/data?key=a%26b", "/data?key=a%26b")]
+    [InlineData("//other.example/", "/")]
+    [InlineData("/\\other.example/", "/")]
+    [InlineData("https://other.example/", "/")]
+    [InlineData("/a\r\nb", "/")]
+    public async Task The_login_returns_only_to_this_site(string destination, string location)
+    {
+        var path = $"/login?t={TestWebApp.Token}&to={Uri.EscapeDataString(destination)}";
+
+        using var login = await SendAsync("GET", path);
+
+        Assert.Equal(location, login.Headers.Location!.OriginalString);
+    }
+
+    [Theory]
     [InlineData(null, true)] // The page's own origin.
     [InlineData("https://page.example", true)] // In ALLOWED_HOSTS.
     [InlineData("http://other.example", false)]

@@ -21,6 +21,15 @@ public sealed class DataClient(NodeClient nodes, int database)
         return nodes.SendAsync<KeyPage>(request, ReadTimeout, cancellationToken);
     }
 
+    /// <summary>Lists the keys that a query in dialect 2 finds, from an offset. An invalid one is a 422.</summary>
+    public Task<SearchPage> SearchAsync(
+        Uri node, byte[] index, string query, int offset, CancellationToken cancellationToken)
+    {
+        var path = $"/admin/data/search?db={database}&index_base64={Encode(index)}&offset={offset}"
+            + $"&query={Uri.EscapeDataString(query)}";
+        return nodes.SendAsync<SearchPage>(nodes.Get(node, path), ReadTimeout, cancellationToken);
+    }
+
     /// <summary>Summarizes the keys from a <see cref="SizePage.NextBase64"/>, and lists the largest few.</summary>
     public Task<SizePage> MeasureAsync(Uri node, byte[]? start, int limit, CancellationToken cancellationToken)
     {

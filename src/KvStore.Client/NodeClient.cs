@@ -430,7 +430,7 @@ public sealed class NodeClient(HttpMessageInvoker http)
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
-            throw new NodeException($"{node} did not respond within {timeout.TotalSeconds} s.");
+            throw new NodeException($"{node} did not respond within {timeout.TotalSeconds} s.") { IsTimeout = true };
         }
         catch (Exception e) when (e is JsonException || IsNetworkFailure(e))
         {

@@ -23,6 +23,9 @@ public sealed class NodeException(string message, Exception? innerException = nu
     /// <summary>Whether the node has refused the request because it is not the leader.</summary>
     public bool IsNotLeader { get; init; }
 
+    /// <summary>Whether the node has not responded in time.</summary>
+    public bool IsTimeout { get; init; }
+
     /// <summary>Whether repeating the request can succeed: there was no response, or a 503.</summary>
     public bool IsTransient => StatusCode is null or HttpStatusCode.ServiceUnavailable;
 

@@ -263,6 +263,9 @@ public sealed class RaftStatus
     /// <param name="limit">The time after its last failure at which even a longer cooldown counts as over.</param>
     public bool IsCoolingDown(Peer peer, TimeSpan limit) => _state.Cooldowns.IsCoolingDown(peer, limit);
 
+    /// <summary>Returns what remains of a peer's cooldown; null if it has none.</summary>
+    public TimeSpan? GetCooldown(Peer peer) => peer.CooldownEndsAt > Now ? peer.CooldownEndsAt - Now : null;
+
     /// <summary>Returns a member or a connected node; null for any other ID.</summary>
     public Peer? FindPeer(string id) => _state.Roster.Find(id);
 

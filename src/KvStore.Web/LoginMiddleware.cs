@@ -4,6 +4,7 @@ using KvStore.Client;
 using KvStore.Transport;
 using KvStore.Web.Components;
 using Microsoft.AspNetCore.Connections.Features;
+using Microsoft.AspNetCore.Http.Extensions;
 using Microsoft.AspNetCore.Http.HttpResults;
 
 namespace KvStore.Web;
@@ -85,7 +86,7 @@ internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle
             SetCookie(context); // This also renews a cookie from before a restart.
             if (isLogin)
             {
-                context.Response.Redirect("/");
+                context.Response.Redirect(GetDestination(request));
             }
             else
             {
@@ -106,7 +107,8 @@ internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle
             context.Response.Cookies.Delete(CookieName);
         }
 
-        var loginPage = new RazorComponentResult<LoginPage>(new { IsTokenInvalid = token.Length > 0 })
+        var parameters = new { IsTokenInvalid = token.Length > 0, Destination = GetDestination(request) };
+        var loginPage = new RazorComponentResult<LoginPage>(parameters)
         {
             StatusCode = StatusCodes.Status401Unauthorized,
         };
@@ -117,6 +119,13 @@ internal sealed class LoginMiddleware(WebOptions options, LoginThrottle throttle
 
     private static bool AllowsAnonymous(PathString path) =>
         path == "/health" || path == "/alive" || path == "/metrics" || Path.GetExtension(path) is ".css" or ".svg";
+
+    // Returns the page that the user has asked for, which is never on another site.
+    private static string GetDestination(HttpRequest request)
+    {
+        var url = request.Path == "/login" ? request.Query["to"].ToString() : request.GetEncodedPathAndQuery();
+        return RedirectHttpResult.IsLocalUrl(url) && Ascii.IsValid(url) ? url : "/";
+    }
 
     // Hashing first keeps the comparison from revealing the secret's length.
     private static bool FixedTimeEquals(string left, string right) =>

@@ -52,8 +52,10 @@ internal static class DataPages
         int length, Func<int, int, ReadOnlyMemory<byte>> read, UInt128 cursor)
     {
         var offset = Math.Min(int.CreateSaturating(cursor), length);
-        var end = Math.Min(offset + MaxElementBytes, length);
-        var window = CreateElement(Encode($"{offset}"), read(offset, end - offset));
+
+        // One byte more makes the element cut the window off, between two characters.
+        var window = CreateElement(Encode($"{offset}"), read(offset, Math.Min(MaxElementBytes + 1, length - offset)));
+        var end = offset + window.ValueBase64.Length;
         return ([window with { ValueBytes = length }], end < length ? (UInt128)end : null);
     }
 
@@ -102,10 +104,10 @@ internal static class DataPages
             {
                 var separator = index == 0 ? ""u8 : index % 2 == 0 ? "\n"u8 : ": "u8;
                 length += separator.Length + item.Length;
-                if (lines.WrittenCount < MaxElementBytes)
+                if (lines.WrittenCount <= MaxElementBytes)
                 {
                     lines.Write(separator);
-                    lines.Write(Truncate(item.Memory));
+                    lines.Write(item.Memory.Span[..Math.Min(item.Length, MaxElementBytes + 1)]);
                 }
             }
 
@@ -118,7 +120,7 @@ internal static class DataPages
         new(Truncate(name), Truncate(value), name.Length, value.Length);
 
     private static byte[] Truncate(ReadOnlyMemory<byte> bytes) =>
-        bytes[..Math.Min(bytes.Length, MaxElementBytes)].ToArray();
+        Utf8Prefix.Take(bytes.Span, MaxElementBytes).ToArray();
 
     private static byte[] Encode(string text) => Encoding.UTF8.GetBytes(text);
 }

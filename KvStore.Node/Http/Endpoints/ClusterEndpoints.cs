@@ -226,6 +226,7 @@ internal static class ClusterEndpoints
             follower.SinceContact is { } sinceContact ? Math.Round(sinceContact.TotalSeconds, 3) : null)
         {
             Snapshot = follower.Snapshot,
+            CooldownSeconds = follower.Cooldown is { } cooldown ? Math.Round(cooldown.TotalSeconds, 3) : null,
         };
 
     private static OtherNodeInfo DescribeOtherNode(PeerStatus peer, PeerDirectory peers) =>

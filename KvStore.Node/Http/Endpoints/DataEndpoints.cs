@@ -21,6 +21,10 @@ internal static class DataEndpoints
             .WithSummary("List a page of keys with their types, sizes and TTLs")
             .WithDatabase()
             .Produces<KeyPage>();
+        admin.MapGet("/data/search", SearchAsync)
+            .WithSummary("List a page of the keys that a search finds")
+            .WithDatabase()
+            .Produces<SearchPage>();
         admin.MapGet("/data/sizes", MeasureAsync)
             .WithSummary("Summarize the sizes of a page of keys, and list the largest")
             .WithDatabase()
@@ -55,6 +59,7 @@ internal static class DataEndpoints
             List<KeyListing> listings =
                 [.. keys.Take(DataPages.MaxCount).Select(item => Describe(txn, item.Key)).OfType<KeyListing>()];
             var selected = DatabaseSizes.List(replica.Store.State)[txn.Database];
+            var indexes = OperatorSearch.ListIndexes(txn);
             var counts = new long[DatabaseCatalog.DatabaseCount];
             for (var database = 0; database < counts.Length; database++)
             {
@@ -65,8 +70,23 @@ internal static class DataEndpoints
             return new KeyPage(counts, listings, HasMore: keys.Count > DataPages.MaxCount, version)
             {
                 Database = selected,
+                Indexes = indexes,
             };
         });
+    }
+
+    private static async Task<IResult> SearchAsync(
+        HttpContext context, [FromQuery(Name = "index_base64")] string? indexBase64, string? query, string? offset)
+    {
+        var index = KeyEncoding.ParseBase64("index_base64", indexBase64 ?? "");
+        var start = RequestParameter.ParseInteger("offset", offset ?? "0", max: int.MaxValue);
+        var search = new OperatorSearch(index, query ?? "*", start, context.RequestAborted);
+        var page = await ReadAsync(context, txn =>
+        {
+            var (total, keys) = search.Run(txn);
+            return new SearchPage(total, [.. keys.Select(key => Describe(txn, key)).OfType<KeyListing>()]);
+        });
+        return search.Error is { } error ? ApiProblem.Unprocessable(error) : page;
     }
 
     private static Task<IResult> MeasureAsync(

@@ -12,6 +12,8 @@ namespace KvStore.Node.Http;
 /// </summary>
 internal sealed class EditRequest(int database, byte[] key, Arguments[] commands, Precondition? precondition)
 {
+    private const decimal MaxTtlSeconds = 1e12m;
+
     public byte[] Key => key;
 
     /// <summary>Why the last <see cref="Execute"/> refused to write; or null.</summary>
@@ -29,7 +31,7 @@ internal sealed class EditRequest(int database, byte[] key, Arguments[] commands
         Arguments[] commands = (body.Operation, body.Type) switch
         {
             (DataEdit.Delete, _) => [Create("del")],
-            (DataEdit.Expire, _) => [value is [] ? Create("persist") : Create("expire", value)],
+            (DataEdit.Expire, _) => [value is [] ? Create("persist") : Create("pexpire", ParseTtl(value, errors))],
             (DataEdit.Put, KeyTypes.Text) => [Create("set", value, "KEEPTTL"u8.ToArray())],
             (DataEdit.Put, KeyTypes.Json) => [Create("json.set", "$"u8.ToArray(), value)],
             (DataEdit.Put, KeyTypes.Hash) => [Create("hsetex", [.. Words("KEEPTTL FIELDS 1"), name, value])],
@@ -78,6 +80,20 @@ internal sealed class EditRequest(int database, byte[] key, Arguments[] commands
             txn.DiscardWrites();
             Failure = ApiProblem.Unprocessable($"{reply.ToText().TrimEnd('.')}. Nothing was written.");
         }
+    }
+
+    // Converts seconds to milliseconds. A thousands separator is refused, because it may be a decimal comma.
+    private static byte[] ParseTtl(byte[] text, FieldErrors errors)
+    {
+        if (!decimal.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out var seconds)
+            || seconds is <= 0 or > MaxTtlSeconds
+            || seconds != Math.Round(seconds, 3))
+        {
+            errors.Add("value", "must be a TTL from 0.001 to 1e12 seconds, such as 90.5, with at most three decimals.");
+            return [];
+        }
+
+        return Encoding.ASCII.GetBytes(((long)(1000 * seconds)).ToString(CultureInfo.InvariantCulture));
     }
 
     private Reply RunCommands(Transaction txn, Arguments _)

@@ -76,7 +76,8 @@ internal sealed class ClusterDiagnosis(
                 LagEntries: progress is null ? 0 : raft.LastIndex - progress.Visible.UpTo,
                 SinceContact: now - peer.LastContactAt,
                 IsPaused: progress?.IsPaused ?? false,
-                Snapshot: getSnapshotProgress(peer.Id));
+                Snapshot: getSnapshotProgress(peer.Id),
+                Cooldown: raft.GetCooldown(peer));
         }
 
         return statuses;

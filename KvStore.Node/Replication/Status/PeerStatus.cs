@@ -12,6 +12,7 @@ namespace KvStore.Node.Replication;
 /// <param name="SinceContact">The time since the peer's last message; null if there has been none.</param>
 /// <param name="IsPaused">Whether the operator has paused replication to the peer.</param>
 /// <param name="Snapshot">How far the snapshot for the peer has come; null if there is none.</param>
+/// <param name="Cooldown">For how long the peer is still passed over as a leader; null if it is not.</param>
 internal readonly record struct PeerStatus(
     string NodeId,
     MemberRole Role,
@@ -24,4 +25,5 @@ internal readonly record struct PeerStatus(
     long LagEntries,
     TimeSpan? SinceContact,
     bool IsPaused,
-    SnapshotProgressInfo? Snapshot = null);
+    SnapshotProgressInfo? Snapshot = null,
+    TimeSpan? Cooldown = null);

@@ -71,6 +71,60 @@ public sealed class DataTests(FlushableCluster cluster) : IAsyncLifetime
         Assert.Equal((16 << 10, 1_000_000), (element.ValueBase64.Length, element.ValueBytes));
     }
 
+    [Fact]
+    public async Task A_page_of_text_ends_between_two_characters()
+    {
+        await Leader.ExecuteAsync("EVAL \"redis.call('SET', 'k', 'x' .. string.rep(ARGV[1], 5000))\" 0 😀");
+
+        var first = await Client.ReadAsync(Leader.Address, Key, cursor: null, 1, TestRun.Token);
+        var second = await Client.ReadAsync(Leader.Address, Key, first.Next, 1, TestRun.Token);
+
+        var texts = new[] { first, second }.Select(page => Encoding.UTF8.GetString(page.Elements[0].ValueBase64));
+        Assert.Equal($"x{string.Concat(Enumerable.Repeat("😀", 5000))}", string.Concat(texts));
+    }
+
+    [Theory]
+    [InlineData("1e3", 1_000_000)]
+    [InlineData("900.5", 900_500)]
+    public async Task A_TTL_can_have_an_exponent_or_a_fraction(string seconds, long milliseconds)
+    {
+        await Leader.ExecuteAsync("SET k a");
+        var before = await GetTimeAsync();
+
+        await Client.EditAsync(Leader.Address, ParseEdit($"expire string  {seconds}"), TestRun.Token);
+
+        var expiresAt = long.Parse((await Leader.ExecuteAsync("PEXPIRETIME k"))[1..], CultureInfo.InvariantCulture);
+        Assert.InRange(expiresAt - milliseconds, before, await GetTimeAsync());
+
+        // The clock of TTLs is the cluster's.
+        async Task<long> GetTimeAsync()
+        {
+            await Leader.ExecuteAsync("SET clock 1 PX 1000000");
+            var reply = await Leader.ExecuteAsync("PEXPIRETIME clock");
+            return long.Parse(reply[1..], CultureInfo.InvariantCulture) - 1_000_000;
+        }
+    }
+
+    [Fact]
+    public async Task An_index_is_listed_and_its_matches_are_paged()
+    {
+        await Leader.ExecuteAsync("FT.CREATE i SCHEMA n NUMERIC");
+        await RepeatAsync("'HSET', 1000 + i, 'n', i");
+
+        var index = Assert.Single((await Client.ListAsync(Leader.Address, [], after: null, TestRun.Token)).Indexes);
+        var page = await SearchAsync("@n:[11 +inf] & #", offset: 100);
+        var error = await Assert.ThrowsAsync<NodeException>(() => SearchAsync("@n:[1", offset: 0));
+
+        Assert.Equal("SCHEMA n NUMERIC", index.Definition);
+        Assert.Equal((110, 10, "hash"), (page.Total, page.Keys.Count, page.Keys[0].Type));
+        Assert.Equal("1111"u8.ToArray(), page.Keys[0].KeyBase64);
+        Assert.Equal(HttpStatusCode.UnprocessableEntity, error.StatusCode);
+        Assert.StartsWith("Syntax error at offset 5", error.Message);
+
+        Task<SearchPage> SearchAsync(string query, int offset) =>
+            Client.SearchAsync(Leader.Address, index.NameBase64, query, offset, TestRun.Token);
+    }
+
     [Theory]
     [InlineData("SET k a EXAT 4000000000", "put string  b", "EXPIRETIME k", ":4000000000")]
     [InlineData("SET k a EX 999", "expire string  ", "TTL k", ":-1")]
@@ -98,6 +152,9 @@ public sealed class DataTests(FlushableCluster cluster) : IAsyncLifetime
 
     [Theory]
     [InlineData("put sorted_set a high", false, HttpStatusCode.UnprocessableEntity)]
+    [InlineData("expire string  1,5", false, HttpStatusCode.UnprocessableEntity)]
+    [InlineData("expire string  0", false, HttpStatusCode.UnprocessableEntity)]
+    [InlineData("expire string  0.0005", false, HttpStatusCode.UnprocessableEntity)]
     [InlineData("put hash a 1", false, HttpStatusCode.UnprocessableEntity)]
     [InlineData("rename set a b", false, HttpStatusCode.UnprocessableEntity)]
     [InlineData("put sorted_set a 3", true, HttpStatusCode.PreconditionFailed)]

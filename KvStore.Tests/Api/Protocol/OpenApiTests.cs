@@ -77,6 +77,7 @@ public sealed class OpenApiTests(TestCluster cluster, OpenApiTests.Fixture fixtu
                 "/admin/backup",
                 "/admin/cut/{seconds}",
                 "/admin/data",
+                "/admin/data/search",
                 "/admin/data/sizes",
                 "/admin/data/value", // GET
                 "/admin/data/value", // POST

@@ -9,7 +9,21 @@ public sealed record KeyPage(IReadOnlyList<long> KeyCounts, IReadOnlyList<KeyLis
 {
     /// <summary>The size, the limit and the eviction policy of the database.</summary>
     public DatabaseInfo? Database { get; init; }
+
+    /// <summary>The search indexes of the database.</summary>
+    public IReadOnlyList<IndexListing> Indexes { get; init; } = [];
 }
+
+/// <summary>A search index.</summary>
+/// <param name="NameBase64">Its name, which is base64 in JSON.</param>
+/// <param name="Definition">The start of what followed the name in <c>FT.CREATE</c> and <c>FT.ALTER</c>.</param>
+/// <param name="IsBuilding">Whether the leader is still adding the keys that existed before.</param>
+public sealed record IndexListing(byte[] NameBase64, string Definition, bool IsBuilding);
+
+/// <summary>The response to <c>GET /admin/data/search</c>: a page of a query's documents.</summary>
+/// <param name="Total">The number of all matches.</param>
+/// <param name="Keys">Up to 50 of them, in the order of <c>FT.SEARCH</c>.</param>
+public sealed record SearchPage(long Total, IReadOnlyList<KeyListing> Keys);
 
 /// <summary>A key without its value.</summary>
 /// <param name="KeyBase64">The key, which is base64 in JSON.</param>
@@ -70,7 +84,7 @@ public sealed record DataEdit(string Operation, byte[] KeyBase64, string Type, b
     /// <summary>Deletes the key.</summary>
     public const string Delete = "delete";
 
-    /// <summary>Sets the TTL to the value, in seconds, or removes it if the value is empty.</summary>
+    /// <summary>Sets the TTL to the value, in seconds such as 90.5, or removes it if the value is empty.</summary>
     public const string Expire = "expire";
 
     /// <summary>The ETag that the key must have, or <c>*</c> if it must exist; null for no condition.</summary>

@@ -105,6 +105,9 @@ public sealed record FollowerInfo(
 {
     /// <summary>The snapshot that the follower is receiving, or will resume; null if there is none.</summary>
     public SnapshotProgressInfo? Snapshot { get; init; }
+
+    /// <summary>For how long it is still passed over as a leader, after repeated failures; null if it is not.</summary>
+    public double? CooldownSeconds { get; init; }
 }
 
 /// <summary>How far the transfer of a snapshot has come.</summary>

@@ -93,9 +93,13 @@ public sealed class ClusterStatus
     public IEnumerable<PolledNode> GetFollowers(PolledNode leader) =>
         Nodes.Where(node => !node.IsLeader && node.Status?.Leader == leader.Id);
 
-    /// <summary>Returns whether <paramref name="leader"/> needs followers, and no voter reports it as leader.</summary>
+    /// <summary>Returns whether <paramref name="leader"/> needs followers, and no voter follows it.</summary>
+    /// <remarks>For a voter that <see cref="PolledNode.IsSilent"/>, the leader's own report counts.</remarks>
     public bool IsIsolated(PolledNode leader) =>
-        FollowerCount > 0 && !GetFollowers(leader).Any(node => node.Member.IsVoting);
+        FollowerCount > 0
+        && !GetFollowers(leader)
+            .Concat(Nodes.Where(node => node.IsSilent && leader.Id == Leader?.Id && IsConnected(node)))
+            .Any(node => node.Member.IsVoting);
 
     /// <summary>Returns a follower's progress as <see cref="Leader"/> sees it; null for any other node.</summary>
     public FollowerInfo? GetProgress(PolledNode node) => node.Member.Role == PolledNode.NoMember

@@ -18,6 +18,12 @@ public sealed record PolledNode(
     /// <summary>The <see cref="MemberInfo.Role"/> of a node that was removed, or has not been added yet.</summary>
     public const string NoMember = "none";
 
+    /// <summary>Whether the poll has timed out, so that the node may well be running.</summary>
+    public bool IsSilent { get; init; }
+
+    /// <summary>After a failed poll: the age of the node's last answer, if the poller has had one.</summary>
+    public TimeSpan? SinceAnswer { get; init; }
+
     /// <summary>The node's ID.</summary>
     public string Id => Member.Id;
 

@@ -98,14 +98,18 @@ internal sealed class ClusterMonitor : BackgroundService
                 continue;
             }
 
-            var poll = _polls.GetValueOrDefault(address) ?? new Poll(Error: "Not polled yet.");
+            var poll = _polls.GetValueOrDefault(address) ?? new Poll(Error: "Not polled yet.", IsSilent: true);
             if (poll.Status is { } status && status.Id != member.Id)
             {
                 poll = new Poll(Error: $"Another node, {status.Id}, answers at this address.");
             }
 
             var color = previous.Find(member.Id)?.DisplayIndex ?? freeColors.Dequeue();
-            nodes.Add(new PolledNode(member, address, poll.Status, poll.Writes, poll.Error, color));
+            nodes.Add(new PolledNode(member, address, poll.Status, poll.Writes, poll.Error, color)
+            {
+                IsSilent = poll.IsSilent,
+                SinceAnswer = poll is { Status: null, AnsweredAt: { } at } ? Stopwatch.GetElapsedTime(at) : null,
+            });
         }
 
         return new ClusterStatus(nodes);
@@ -113,12 +117,14 @@ internal sealed class ClusterMonitor : BackgroundService
 
     private async Task PollAsync(Uri address, CancellationToken cancellationToken)
     {
+        long? answeredAt = null;
         try
         {
             while (true)
             {
                 var poll = await QueryAsync(address, cancellationToken);
-                _polls[address] = poll;
+                answeredAt = poll.Status is null ? answeredAt : Stopwatch.GetTimestamp();
+                _polls[address] = poll with { AnsweredAt = answeredAt };
                 _discovery.Record(address, poll.Status is { } status ? NodeReport.From(status) : null);
                 await Task.Delay(IsShown ? PollInterval : IdlePollInterval, cancellationToken);
             }
@@ -152,6 +158,10 @@ internal sealed class ClusterMonitor : BackgroundService
             // The address is left out, because it is often a service name that only this process can resolve.
             return new Poll(Error: $"It cannot be reached: {socket.Message}. If it has stopped, start it again.");
         }
+        catch (NodeException e) when (e.IsTimeout)
+        {
+            return new Poll(Error: "It does not answer this page in time.", IsSilent: true);
+        }
         catch (NodeException e)
         {
             return new Poll(Error: e.Message);
@@ -159,5 +169,9 @@ internal sealed class ClusterMonitor : BackgroundService
     }
 
     private sealed record Poll(
-        ReplicationInfo? Status = null, WriteStatisticsInfo? Writes = null, string? Error = null);
+        ReplicationInfo? Status = null,
+        WriteStatisticsInfo? Writes = null,
+        string? Error = null,
+        bool IsSilent = false,
+        long? AnsweredAt = null);
 }

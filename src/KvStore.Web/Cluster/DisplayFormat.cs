@@ -1,11 +1,12 @@
 using System.Text.Encodings.Web;
+using System.Text.RegularExpressions;
 using KvStore.Client;
 using Microsoft.AspNetCore.Components;
 
 namespace KvStore.Web.Cluster;
 
 /// <summary>Formats values for display on the page.</summary>
-internal static class DisplayFormat
+internal static partial class DisplayFormat
 {
     /// <summary>Formats a duration: <c>0.3 ms</c>, <c>41 ms</c>, <c>1.24 s</c>, <c>3 min 5 s</c>.</summary>
     public static string Duration(double seconds) => seconds switch
@@ -18,13 +19,23 @@ internal static class DisplayFormat
         _ => $"{seconds / 3600:N0} h",
     };
 
-    /// <summary>Formats the time until a key expires: <c>none</c>, <c>41 s</c>, <c>3 min 5 s</c>.</summary>
-    public static string Ttl(long? milliseconds) => milliseconds switch
+    /// <summary>Formats the age of an answer: <c>0 s ago</c>, <c>3 min 5 s ago</c>.</summary>
+    public static string Age(TimeSpan age) =>
+        age.TotalSeconds < 60 ? $"{(int)age.TotalSeconds} s ago" : $"{Duration(age.TotalSeconds)} ago";
+
+    /// <summary>Formats the time until a key expires, without rounding: <c>none</c>, <c>2 h 5.125 s</c>.</summary>
+    public static string Ttl(long? milliseconds)
     {
-        null => "none",
-        < 60_000 => $"{(milliseconds + 999) / 1000} s",
-        _ => Duration(milliseconds.Value / 1000.0),
-    };
+        if (milliseconds is not { } ms)
+        {
+            return "none";
+        }
+
+        (decimal Count, string Unit)[] parts =
+            [(ms / 86_400_000, "d"), (ms / 3_600_000 % 24, "h"), (ms / 60_000 % 60, "min"), (ms % 60_000 / 1000m, "s")];
+        var shown = parts.Where(part => part.Count > 0).DefaultIfEmpty(parts[^1]);
+        return string.Join(' ', shown.Select(part => $"{part.Count:#,0.###}\u00a0{part.Unit}"));
+    }
 
     /// <summary>Formats a size on disk: <c>42.0 KiB</c>, <c>41.0 MiB</c>, <c>1.2 GiB</c>.</summary>
     public static string Size(long bytes) => bytes switch
@@ -65,6 +76,10 @@ internal static class DisplayFormat
     /// <summary>Formats a number for CSS or SVG: no separators, and at most two decimals.</summary>
     public static string CssNumber(double number) => $"{number:0.##}";
 
+    /// <summary>Puts backticks around the names in a node's sentence, where the role has an article.</summary>
+    public static string MarkNames(string text, ClusterStatus view) => WordRegex().Replace(
+        text.Replace('`', '\''), word => view.Find(word.Value) is null ? word.Value : $"`{word.Value}`");
+
     /// <summary>
     /// HTML-encodes text and renders the spans between backticks as code. Node names are marked this way because a node
     /// named <c>leader</c> is not always the leader.
@@ -76,4 +91,7 @@ internal static class DisplayFormat
             .Select((segment, index) => index % 2 == 0 ? segment : $"<code>{segment}</code>");
         return new MarkupString(string.Concat(segments));
     }
+
+    [GeneratedRegex(@"(?<!\b([Tt]he|[Aa]|[Nn]o|preferred|new|old|its) )(?<![\w-])\w([\w.-]*\w)?")]
+    private static partial Regex WordRegex();
 }

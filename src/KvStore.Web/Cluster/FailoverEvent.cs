@@ -28,6 +28,9 @@ public enum FailoverEventKind
 
     /// <summary>The previous leader discarded its uncommitted entries.</summary>
     LogTruncated,
+
+    /// <summary>The preferred leader is passed over, because it has failed repeatedly.</summary>
+    Cooldown,
 }
 
 /// <summary>One event in a <see cref="FailoverTimeline"/>. In its texts, node names are between backticks.</summary>

@@ -11,6 +11,9 @@ public sealed class FailoverTimeline
 {
     private const int MaxEvents = 40;
 
+    private static readonly HashSet<string?> HandOverReasons =
+        ["preferred", "stopping", "leaving", "slow_disk", "backlog", "full", "damaged", "stalled"];
+
     private DateTimeOffset _now;
     private DateTimeOffset _startTime;
 
@@ -42,11 +45,12 @@ public sealed class FailoverTimeline
     public void RecordIsolation(PolledNode node, int seconds, DateTimeOffset now)
     {
         _now = now;
+        IsInProgress = false; // The previous failover may still be waiting for the preferred leader.
         Record(
             FailoverEventKind.NodeIsolated,
             now.Ticks,
             node,
-            $"`{node.Id}` is isolated for {seconds} s",
+            $"Node `{node.Id}` is isolated for {seconds} s",
             "It cannot exchange messages with other nodes. Clients can still reach it, and it still acts as leader.");
     }
 
@@ -64,13 +68,14 @@ public sealed class FailoverTimeline
 
         if (view.Leader is { } leader && leader.Status!.Term > (_leader?.Status!.Term ?? 0))
         {
-            HandleNewLeader(leader, leader.Status);
+            HandleNewLeader(view, leader, leader.Status);
         }
 
         if (IsInProgress && _leader is not null)
         {
             DetectStaleLeader(view, _leader);
             DetectResumedWrites(view, _leader);
+            DetectCooldown(view);
         }
 
         IsInProgress = IsInProgress && !IsComplete(view);
@@ -113,7 +118,7 @@ public sealed class FailoverTimeline
             FailoverEventKind.LeaderLost,
             term,
             leader,
-            $"The followers lose contact with `{leader.Id}`",
+            $"The followers lose contact with node `{leader.Id}`",
             $"Its heartbeats no longer reach {string.Join(", ", leaderless)}. {reachability} "
             + "They elect another leader as soon as a majority has lost this one.");
     }
@@ -132,12 +137,12 @@ public sealed class FailoverTimeline
             FailoverEventKind.ElectionStarted,
             term,
             candidate,
-            $"`{candidate.Id}` starts an election for term {term}",
+            $"Node `{candidate.Id}` starts an election for term {term}",
             "It needs votes from a majority. Each node votes once per term, and only for a candidate whose log is at "
             + "least as up to date as its own.");
     }
 
-    private void HandleNewLeader(PolledNode leader, ReplicationInfo status)
+    private void HandleNewLeader(ClusterStatus view, PolledNode leader, ReplicationInfo status)
     {
         var previous = _leader;
         _leader = leader;
@@ -146,31 +151,48 @@ public sealed class FailoverTimeline
             return; // This is the first leader seen since startup, not a failover.
         }
 
-        var previousTerm = previous.Status!.Term;
-        var title = $"`{leader.Id}` becomes leader in term {status.Term}";
+        // Another node can have led between two polls.
+        var isNextTerm = status.Term == previous.Status!.Term + 1;
         var isDifferentNode = leader.Id != previous.Id;
-        if (status.LeaderChange?.Reason == "preferred")
-        {
-            Record(
-                FailoverEventKind.LeaderElected,
-                status.Term,
-                leader,
-                $"`{leader.Id}` becomes leader again in term {status.Term}",
-                $"It is the preferred leader and has caught up, so `{previous.Id}` transferred leadership to it "
-                + "without an election timeout.");
-            return;
-        }
-
+        var isHandOver = HandOverReasons.Contains(status.LeaderChange?.Reason);
         var failover = status.LastFailover?.Term == status.Term ? status.LastFailover : null;
-        var details = failover is not null
-            ? "A majority voted for it, so its log contains every committed write."
-            : $"`{previous.Id}` was the leader of term {previousTerm}.";
-        Record(FailoverEventKind.LeaderElected, status.Term, leader, title, details);
-        if (isDifferentNode)
+        var hasLedBefore = !isDifferentNode || (IsInProgress && Events.Any(
+            item => item.Node.Id == leader.Id && item.Node.IsLeader));
+        var reason = status.LeaderChange is { } change
+            ? $"It was elected because {DisplayFormat.MarkNames(change.Description, view)}. "
+            : "";
+        var details = (isHandOver, failover) switch
+        {
+            (true, _) when isNextTerm && isDifferentNode =>
+                $"Node `{previous.Id}` handed over, so nobody waited for an election timeout.",
+            (true, _) => "Its predecessor handed over, so nobody waited for an election timeout.",
+            (_, not null) => "A majority voted for it, so its log contains every committed write.",
+            _ => $"Node `{previous.Id}` was the leader of term {previous.Status.Term}.",
+        };
+        Record(
+            FailoverEventKind.LeaderElected,
+            status.Term,
+            leader,
+            $"Node `{leader.Id}` becomes the leader{(hasLedBefore ? " again" : "")} in term {status.Term}",
+            reason + details);
+        if (isDifferentNode && !isHandOver)
         {
             _deposedLeader = previous;
             _lastCommonIndex = failover?.InheritedIndex;
             _divergentEntries = null;
+        }
+    }
+
+    // The event keeps the time that remained at first. The headline counts down.
+    private void DetectCooldown(ClusterStatus view)
+    {
+        if (view.Leader?.Status is { } status
+            && view.Find(status.PreferredLeader) is { } preferred
+            && view.GetProgress(preferred) is { State: NodeCondition.Healthy, CooldownSeconds: not null }
+            && !HasEvent(FailoverEventKind.Cooldown, status.Term))
+        {
+            var title = $"Node `{preferred.Id}` waits for its cooldown";
+            Record(FailoverEventKind.Cooldown, status.Term, preferred, title, Leadership.DescribePreferred(view)!);
         }
     }
 
@@ -208,7 +230,7 @@ public sealed class FailoverTimeline
             return;
         }
 
-        if (view.Leader?.Writes?.Last is { } write && write.Version > leader.Status.LastIndex)
+        if (view.Find(leader.Id)?.Writes?.Last is { } write && write.Version > leader.Status.LastIndex)
         {
             Record(
                 FailoverEventKind.WritesResumed,
@@ -235,7 +257,7 @@ public sealed class FailoverTimeline
                 FailoverEventKind.LeaderRejoined,
                 status.Term,
                 deposed,
-                $"`{deposed.Id}` rejoins as a follower of `{leader.Id}`",
+                $"Node `{deposed.Id}` rejoins as a follower of `{leader.Id}`",
                 $"It saw term {status.Term}, which is higher than its own term {deposed.Status.Term}, "
                 + "and stepped down.");
         }
@@ -246,7 +268,7 @@ public sealed class FailoverTimeline
                 FailoverEventKind.LogTruncated,
                 status.Term,
                 deposed,
-                $"`{deposed.Id}` discards its uncommitted writes",
+                $"Node `{deposed.Id}` discards its uncommitted writes",
                 $"It truncates its log after version {_lastCommonIndex}: "
                 + $"{DisplayFormat.WriteCount(_divergentEntries.Value)} as of the last poll. None of them was reported "
                 + "to a client as committed. The discarded entries are saved in the node's 'cut' directory.");

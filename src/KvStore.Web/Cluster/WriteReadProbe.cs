@@ -18,6 +18,9 @@ internal sealed class WriteReadProbe(
     /// <summary>The nodes that the probe reads from. Learners serve no reads.</summary>
     public IReadOnlyList<PolledNode> Nodes { get; } = [.. view.Nodes.Where(node => !node.IsLearner)];
 
+    /// <summary>Whether the probe writes, and does not only read.</summary>
+    public bool HasWrite => value is not null;
+
     /// <summary>Whether the write has yet to complete.</summary>
     public bool IsWriting { get; private set; } = value is not null;
 
@@ -35,6 +38,9 @@ internal sealed class WriteReadProbe(
 
     /// <summary>The number of nodes whose local read was stale.</summary>
     public int StaleNodeCount => Nodes.Count(node => IsStale(GetRead(node, ReadConsistency.Local)));
+
+    /// <summary>The number of nodes whose local read has failed, or has not completed.</summary>
+    public int UnknownNodeCount => Nodes.Count(node => GetRead(node, ReadConsistency.Local) is not { Error: null });
 
     /// <summary>Returns the result of one read, or null if it has not completed.</summary>
     public ProbeRead? GetRead(PolledNode node, ReadConsistency consistency) =>
@@ -72,7 +78,7 @@ internal sealed class WriteReadProbe(
         var traceId = ActivityTraceId.CreateRandom();
         try
         {
-            var leader = view.Leader ?? throw new NodeException("The cluster has no leader. Nothing was written.");
+            var leader = Leadership.Require(view);
             WriteResponse = await client.WriteAsync(leader.Address, new(key, value), traceId, cancellationToken);
         }
         catch (NodeException e)

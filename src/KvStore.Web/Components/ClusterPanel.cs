@@ -24,7 +24,7 @@ public abstract class ClusterPanel : ComponentBase, IDisposable
     protected NodeClient Client { get; set; } = default!;
 
     /// <summary>The error message of the latest operation, or null if it succeeded.</summary>
-    protected string? Error { get; private set; }
+    protected string? Error { get; set; }
 
     /// <summary>Whether an operation is in progress.</summary>
     protected bool IsBusy { get; private set; }

@@ -28,6 +28,9 @@ public abstract class EditingPanel : ClusterPanel
     /// <summary>The element that gets the focus when the form opens.</summary>
     protected abstract ElementReference FirstElement { get; }
 
+    /// <summary>Whether the latest edit was refused because the key had changed.</summary>
+    protected bool IsOutdated { get; set; }
+
     [Inject]
     private ClusterMonitor Monitor { get; set; } = default!;
 
@@ -43,7 +46,8 @@ public abstract class EditingPanel : ClusterPanel
     protected Task CancelAsync() => IsBusy ? Task.CompletedTask : OnCanceled.InvokeAsync();
 
     /// <summary>Sends an edit to the leader, unless another is in progress, and reports the outcome.</summary>
-    protected async Task EditAsync(DataEdit edit)
+    /// <param name="onSuccess">Runs even if the form has been closed by then.</param>
+    protected async Task EditAsync(DataEdit edit, EventCallback onSuccess = default)
     {
         if (IsBusy)
         {
@@ -53,8 +57,8 @@ public abstract class EditingPanel : ClusterPanel
         var database = Database;
         await RunOperationAsync(async () =>
         {
-            var leader = Monitor.Current.Leader
-                ?? throw new NodeException("The cluster has no leader. Nothing was written.");
+            IsOutdated = false;
+            var leader = Leadership.Require(Monitor.Current);
             var shards = Monitor.Shards is null
                 ? null
                 : await new ShardClient(Client).GetShardsAsync(leader.Address, edit.KeyBase64, CancellationToken.None);
@@ -66,13 +70,19 @@ public abstract class EditingPanel : ClusterPanel
             }
             catch (NodeException e) when (e.StatusCode == HttpStatusCode.PreconditionFailed)
             {
+                IsOutdated = true;
                 throw new NodeException(edit.IfNoneMatch is null
-                    ? "Another client has changed the key meanwhile. Nothing was written: cancel, and start over."
+                    ? "Another client has changed the key meanwhile. Nothing was written."
                     : "This key exists already. Choose another name, or select the key to edit it.");
             }
         });
 
         var isClosed = PageClosed.IsCancellationRequested;
+        if (Error is null)
+        {
+            await onSuccess.InvokeAsync();
+        }
+
         if (Error is null && !isClosed)
         {
             await OnSaved.InvokeAsync(edit.KeyBase64);

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Text.RegularExpressions;
+using KvStore.Client;
 
 namespace KvStore.Web.Keys;
 
@@ -45,16 +46,17 @@ internal static partial class ByteText
         return bytes.IsEmpty;
     }
 
-    /// <summary>Formats the first bytes, and an ellipsis if there are more.</summary>
-    public static string Preview(ReadOnlySpan<byte> bytes, int maxBytes = 120, bool isMultiline = false)
-    {
-        if (bytes.Length <= maxBytes)
-        {
-            return bytes.IsEmpty ? "(empty)" : Format(bytes, isMultiline);
-        }
+    /// <summary>Formats the first bytes of a name, and an ellipsis if there are more.</summary>
+    public static string Preview(ReadOnlySpan<byte> bytes, int maxBytes = 120) => bytes.IsEmpty
+        ? "(empty)"
+        : Format(Utf8Prefix.Take(bytes, maxBytes)) + (bytes.Length > maxBytes ? "…" : "");
 
-        var isSplit = Rune.DecodeLastFromUtf8(bytes[..maxBytes], out _, out var length) == OperationStatus.NeedMoreData;
-        return $"{Format(bytes[..(maxBytes - (isSplit ? length : 0))], isMultiline)}…";
+    /// <summary>Like <see cref="Preview"/>, for a value. One that is all text appears exactly as it is.</summary>
+    public static string Display(ReadOnlySpan<byte> bytes, int maxBytes = int.MaxValue)
+    {
+        var start = Utf8Prefix.Take(bytes, maxBytes);
+        var text = IsText(start) ? Encoding.UTF8.GetString(start) : Format(start, isMultiline: true);
+        return bytes.IsEmpty ? "(empty)" : text + (bytes.Length > maxBytes ? "…" : "");
     }
 
     /// <summary>The inverse of <see cref="Format"/>. Any text is valid.</summary>
@@ -68,7 +70,10 @@ internal static partial class ByteText
     {
         var isValid = Rune.DecodeFromUtf8(bytes, out rune, out length) == OperationStatus.Done;
         var isInvisible = Rune.GetUnicodeCategory(rune) is UnicodeCategory.Control or UnicodeCategory.Format;
-        return isValid && (!isInvisible || (isMultiline && rune.Value is '\n' or '\t'));
+
+        // Joiners and tags are parts of emoji, and of words in some scripts.
+        var isJoining = rune.Value is 0x200C or 0x200D ? bytes[length..] is [>= 0x80, ..] : rune.Plane == 14;
+        return isValid && (!isInvisible || isJoining || (isMultiline && rune.Value is '\n' or '\t'));
     }
 
     [GeneratedRegex(@"\\x([0-9a-fA-F]{2})")]

@@ -18,10 +18,19 @@ public sealed record DataView(
     /// <summary>All shards, and that of the selected key or else of the prefix; null without shards.</summary>
     public ShardsInfo? Shards { get; init; }
 
+    /// <summary>The number of matches of a search; null without one, or if it was refused.</summary>
+    public long? MatchCount { get; init; }
+
+    /// <summary>Why the search was refused, or null.</summary>
+    public string? SearchError { get; init; }
+
+    /// <summary>When the view was read.</summary>
+    public DateTime LoadedAt { get; } = DateTime.UtcNow;
+
     /// <summary>Returns whether a node lacks a change to the selected key that the source has.</summary>
     public bool IsStale(ReplicaValue replica) =>
         replica.Value is { Key: var own }
-        && Replicas.FirstOrDefault(other => other.Node == ValueSource)?.Value is { Key: var latest }
+        && (Replicas.FirstOrDefault(other => other.Node == ValueSource)?.Value ?? Value) is { Key: var latest }
         && own?.Etag != latest?.Etag
         && !(own?.Version > latest?.Version);
 
@@ -40,11 +49,10 @@ public sealed record DataView(
                 FindSource(cluster).Address, query.Key ?? query.Prefix, cancellationToken);
         var source = FindSource(await GetShardAsync(query.Shard));
         var client = new DataClient(nodes, query.Database);
-        var after = query.KeyCursors.FirstOrDefault();
-        var keys = await client.ListAsync(source.Address, query.Prefix, after, cancellationToken);
+        var list = await ListAsync(client, source, query, cancellationToken) with { Shards = shards };
         if (query.Key is not { } key)
         {
-            return new DataView(query, source, keys, Value: null, Replicas: []) { Shards = shards };
+            return list;
         }
 
         var owner = await GetShardAsync(shards?.KeyShard);
@@ -57,7 +65,14 @@ public sealed record DataView(
             value = await client.ReadAsync(valueSource.Address, key, cursor, PageSize, cancellationToken);
         }
 
-        return new DataView(query, source, keys, value, replicas) { ValueSource = valueSource, Shards = shards };
+        // The value has shrunk, and ends before this page.
+        if (!query.ValueCursors.IsEmpty && value.Elements is [] or [{ ValueBase64: [], ValueBytes: > 0 }])
+        {
+            query = query.WithKey(key);
+            value = await client.ReadAsync(valueSource.Address, key, cursor: null, PageSize, cancellationToken);
+        }
+
+        return list with { Query = query, Value = value, Replicas = replicas, ValueSource = valueSource };
 
         async Task<ClusterStatus> GetShardAsync(string? name)
         {
@@ -81,7 +96,7 @@ public sealed record DataView(
         {
             if (node.Status is null)
             {
-                return new ReplicaValue(node, Value: null, "Unreachable");
+                return new ReplicaValue(node, Value: null, node.IsSilent ? "Not answering" : "Unreachable");
             }
 
             // The view waits for every preview, so a frozen node must not get the whole timeout of a read.
@@ -103,9 +118,33 @@ public sealed record DataView(
         }
     }
 
+    private static async Task<DataView> ListAsync(
+        DataClient client, PolledNode source, DataQuery query, CancellationToken cancellationToken)
+    {
+        var after = query.KeyCursors.FirstOrDefault();
+        var keys = await client.ListAsync(source.Address, query.Prefix, after, cancellationToken);
+        var view = new DataView(query, source, keys, Value: null, Replicas: []);
+        if (query.Index is null)
+        {
+            return view;
+        }
+
+        try
+        {
+            var offset = PageSize * query.KeyCursors.Count();
+            var found = await client.SearchAsync(source.Address, query.Index, query.Search, offset, cancellationToken);
+            keys = keys with { Keys = found.Keys, HasMore = found.Keys is not [] && found.Total > offset + PageSize };
+            return view with { Keys = keys, MatchCount = found.Total };
+        }
+        catch (NodeException e) when (!e.IsTransient)
+        {
+            return view with { Keys = keys with { Keys = [], HasMore = false }, SearchError = e.Message };
+        }
+    }
+
     private static PolledNode FindSource(ClusterStatus cluster) => cluster.Leader
         ?? cluster.Nodes.FirstOrDefault(node => !node.IsLearner && node.Status is not null)
-        ?? throw new NodeException("No node is reachable.");
+        ?? throw new NodeException("No node answers this page.");
 }
 
 /// <summary>What one node holds under the selected key, or why that is unknown.</summary>

@@ -34,6 +34,7 @@ internal sealed class LiveQuery(NodeClient nodes, Func<ClusterStatus> getCluster
                 var startedAt = Stopwatch.GetTimestamp();
                 var view = await DataView.LoadAsync(nodes, getCluster(), FindShard, query, cancellationToken);
                 cancellationToken.ThrowIfCancellationRequested();
+                query = view.Query;
                 onResult(view);
                 await Task.Delay(GetPause(Stopwatch.GetElapsedTime(startedAt)), cancellationToken);
                 if (!view.Replicas.Any(view.IsStale))

@@ -105,7 +105,7 @@ public sealed class DataPageTests : BrowserTest
 
         await SetTtlAsync("1e3");
         await Expect(page.Locator(".keys")).ToContainTextAsync(new Regex(@"1[56].min"));
-        await SetTtlAsync("90,5");
+        await SetTtlAsync("-1");
 
         await Expect(page.GetByRole(AriaRole.Alert)).ToContainTextAsync("such as 90.5");
         Assert.Matches(@"^:(9\d\d|1000)$", await ExecuteAsync("TTL city"));

@@ -58,6 +58,22 @@ public sealed class DraftTests : BrowserTest
         Assert.EndsWith($" {result}", await ExecuteAsync("GET city"));
     }
 
+    [Fact]
+    public async Task A_draft_that_is_being_saved_cannot_change_even_in_another_form()
+    {
+        var page = await EditAsync();
+        await Cluster.SetQuorumAsync(5);
+        await Cluster.PauseReplicationAsync("follower1");
+
+        await GetButton(page, "Save").ClickAsync();
+        await GetButton(page, "river").ClickAsync();
+        await GetButton(page, "the edit of city in database 0").ClickAsync();
+
+        await Expect(GetTextbox(page, "Value")).Not.ToBeEditableAsync();
+        await Expect(page.GetByText("was not confirmed")).ToBeVisibleAsync();
+        await Expect(GetTextbox(page, "Value")).ToBeEditableAsync();
+    }
+
     private async Task<IPage> EditAsync()
     {
         await ExecuteAsync("MSET city Soroca river Nistru");

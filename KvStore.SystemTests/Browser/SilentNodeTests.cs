@@ -61,12 +61,13 @@ public sealed class SilentNodeTests : BrowserTest
         await ActivateAsync(page, "city");
         await Expect(page.Locator("pre")).ToHaveTextAsync("Soroca");
 
-        _links["leader"].Break(LinkFault.HeldResponses);
+        // With one node answering, the page would read the key there.
+        _links.Values.ToList().ForEach(link => link.Break(LinkFault.HeldResponses));
         await ActivateAsync(page, "river");
 
         await Expect(page.Locator(".loading")).ToHaveTextAsync("Loading river…");
         await Expect(page.Locator("pre")).ToHaveCountAsync(0);
-        _links["leader"].Heal();
+        _links.Values.ToList().ForEach(link => link.Heal());
         await Expect(page.Locator("pre")).ToHaveTextAsync("Nistru");
         await AssertUsableAsync(page);
     }

@@ -266,6 +266,17 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
     }
 
     [Fact]
+    public async Task In_a_streamed_swap_an_index_of_the_target_follows_its_keys()
+    {
+        await ExecuteOnTargetAsync("FT.CREATE own SCHEMA t TAG");
+        await ExecuteOnTargetAsync("HSET k t x");
+
+        await ForwardAsync(Leader, "SWAPDB 0 1");
+
+        Assert.Equal("*2 :1 $1 k", await ExecuteOnTargetAsync("FT.SEARCH own * NOCONTENT", database: 1));
+    }
+
+    [Fact]
     public async Task A_batch_of_streamed_writes_that_fails_as_a_whole_is_split()
     {
         var queuedCount = 0;

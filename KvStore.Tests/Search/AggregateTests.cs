@@ -159,12 +159,13 @@ public sealed class AggregateTests
     [InlineData("SORTABLE", "SORTBY 1 @t", "2: t apple | t Banana")]
     [InlineData("SORTABLE UNF", "SORTBY 1 @t", "2: t Banana | t apple")]
     [InlineData("SORTABLE", "LOAD 3 @t AS x GROUPBY 1 @x SORTBY 1 @x", "2: x apple | x Banana")]
+    [InlineData("SORTABLE", "LOAD 1 title SORTBY 1 @title", "2: title apple | title Banana")]
     [InlineData("SORTABLE", "APPLY format(@t) AS t SORTBY 1 @t", "2: t Banana | t apple")]
     [InlineData("SORTABLE", "GROUPBY 0 REDUCE FIRST_VALUE 3 @t BY @t AS f", "1: f apple")]
     public void A_sort_ignores_case_as_that_of_a_search_does(string options, string steps, string expected)
     {
         using var store = new CommandHarness();
-        store.Given($"FT.CREATE i SCHEMA t TEXT {options}", "HSET a t Banana", "HSET b t apple");
+        store.Given($"FT.CREATE i SCHEMA title AS t TEXT {options}", "HSET a title Banana", "HSET b title apple");
 
         Assert.Equal(expected, Describe(store.Execute($"FT.AGGREGATE i * {steps}".Split(' '))));
     }

@@ -15,7 +15,7 @@ public sealed class DataViewTests
         using var http = new HttpMessageInvoker(nodes, disposeHandler: false);
         var client = new NodeClient(http) { SuppressesTracing = true, StatusTimeout = TimeSpan.FromMilliseconds(100) };
 
-        var view = await DataView.LoadAsync(client, StubNodes.View, _ => null, Query, TestRun.Token);
+        var view = await DataView.LoadAsync(client, StubNodes.View, _ => null, Query, list: null, TestRun.Token);
 
         Assert.NotNull(view.Value);
         Assert.Equal("Not answering", view.Replicas[2].Error);
@@ -28,7 +28,7 @@ public sealed class DataViewTests
         var learner = StubNodes.View.Nodes[1] with { Member = new("follower1", Url: null, MemberInfo.Learner) };
         var cluster = new ClusterStatus([StubNodes.View.Nodes[0], learner]);
 
-        var view = await DataView.LoadAsync(nodes.Client, cluster, _ => null, Query, TestRun.Token);
+        var view = await DataView.LoadAsync(nodes.Client, cluster, _ => null, Query, list: null, TestRun.Token);
 
         Assert.Equal(["leader", "follower1"], view.Replicas.Select(replica => replica.Node.Id));
     }

@@ -12,8 +12,6 @@ namespace KvStore.Node.Http;
 /// </summary>
 internal sealed class EditRequest(int database, byte[] key, Arguments[] commands, Precondition? precondition)
 {
-    private const decimal MaxTtlSeconds = 1e12m;
-
     public byte[] Key => key;
 
     /// <summary>Why the last <see cref="Execute"/> refused to write; or null.</summary>
@@ -31,7 +29,8 @@ internal sealed class EditRequest(int database, byte[] key, Arguments[] commands
         Arguments[] commands = (body.Operation, body.Type) switch
         {
             (DataEdit.Delete, _) => [Create("del")],
-            (DataEdit.Expire, _) => [value is [] ? Create("persist") : Create("pexpire", ParseTtl(value, errors))],
+            (DataEdit.Expire, _) when value is [] => [Create("persist")],
+            (DataEdit.Expire, _) => [Create("pexpire", ToMilliseconds(value, errors))],
             (DataEdit.Put, KeyTypes.Text) => [Create("set", value, "KEEPTTL"u8.ToArray())],
             (DataEdit.Put, KeyTypes.Json) => [Create("json.set", "$"u8.ToArray(), value)],
             (DataEdit.Put, KeyTypes.Hash) => [Create("hsetex", [.. Words("KEEPTTL FIELDS 1"), name, value])],
@@ -82,14 +81,11 @@ internal sealed class EditRequest(int database, byte[] key, Arguments[] commands
         }
     }
 
-    // Converts seconds to milliseconds. A thousands separator is refused, because it may be a decimal comma.
-    private static byte[] ParseTtl(byte[] text, FieldErrors errors)
+    private static byte[] ToMilliseconds(byte[] text, FieldErrors errors)
     {
-        if (!decimal.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out var seconds)
-            || seconds is <= 0 or > MaxTtlSeconds
-            || seconds != Math.Round(seconds, 3))
+        if (TtlText.ParseSeconds(Encoding.UTF8.GetString(text)) is not { } seconds)
         {
-            errors.Add("value", "must be a TTL from 0.001 to 1e12 seconds, such as 90.5, with at most three decimals.");
+            errors.Add("value", $"must be a TTL {TtlText.Rule}");
             return [];
         }
 

@@ -72,7 +72,7 @@ internal sealed class Pipeline
         CommandException.ThrowIf(IsGrouped, "LOAD cannot be applied after GROUPBY");
         _context.Meter.Charge((long)NanosecondsPerProperty * _names.Count);
         var field = _context.Schema.FieldsByName.GetValueOrDefault(identifier);
-        var stored = field is null ? identifier : Encoding.UTF8.GetString(field.Source.Identifier);
+        var stored = field is null ? identifier : GetIdentifier(field);
         if (_names.Contains(name))
         {
             CommandException.ThrowIf(
@@ -83,7 +83,7 @@ internal sealed class Pipeline
 
         var property = Define(name);
         _loadedIdentifiers[name] = stored;
-        _loadedFields[name] = field;
+        _loadedFields[name] = field ?? _context.Schema.Fields.FirstOrDefault(each => GetIdentifier(each) == stored);
         if (_computable.TryGetValue(identifier, out var compute))
         {
             _computed.Add((property, compute));
@@ -97,6 +97,8 @@ internal sealed class Pipeline
             _arrays[property] = Define(name: null);
             _loaded.Add((_arrays[property], document => document.Read(source, isArray: true)));
         }
+
+        static string GetIdentifier(Field field) => Encoding.UTF8.GetString(field.Source.Identifier);
     }
 
     /// <summary>Adds <c>LOAD *</c>.</summary>

@@ -92,6 +92,6 @@ internal static partial class DisplayFormat
         return new MarkupString(string.Concat(segments));
     }
 
-    [GeneratedRegex(@"(?<!\b([Tt]he|[Aa]|[Nn]o|preferred|new|old|its) )(?<![\w-])\w([\w.-]*\w)?")]
+    [GeneratedRegex(@"(?<!\b([Tt]he|[Tt]his|[Aa]|[Nn]o|preferred|new|old|its) )(?<![\w-])\w([\w.-]*\w)?")]
     private static partial Regex WordRegex();
 }

@@ -12,7 +12,7 @@ public sealed class FailoverTimeline
     private const int MaxEvents = 40;
 
     private static readonly HashSet<string?> HandOverReasons =
-        ["preferred", "stopping", "leaving", "slow_disk", "backlog", "full", "damaged", "stalled"];
+        ["preferred", "stopping", "leaving", "slow_disk", "poor_quorum", "backlog", "full", "damaged", "stalled"];
 
     private DateTimeOffset _now;
     private DateTimeOffset _startTime;

@@ -50,10 +50,10 @@ internal static class Leadership
         return progress switch
         {
             { CooldownSeconds: { } seconds } =>
-                $"{subject} It has failed in that role more than once, so it waits for another "
+                $"{subject} It has failed to take or to hold leadership more than once, so it waits for another "
                 + $"{DisplayFormat.Duration(Math.Ceiling(seconds))}. This cooldown doubles with each failure.",
             { State: NodeCondition.Healthy } =>
-                $"{subject} It takes over once it has been caught up for two seconds, unless it is clearly slower.",
+                $"{subject} It takes over soon after catching up, unless it is clearly slower or keeps failing.",
             _ => $"{subject} It has to be connected and caught up first.",
         };
     }

@@ -6,6 +6,7 @@ namespace KvStore.Web.Keys;
 /// <summary>What the Data view is to show.</summary>
 public sealed record DataQuery(int Database, byte[] Prefix)
 {
+    private const int MaxDatabase = 15;
     private const int MaxUrlValue = 2_000;
 
     /// <summary>The shard whose keys are listed; null without shards. The selected key may be on any.</summary>
@@ -30,7 +31,7 @@ public sealed record DataQuery(int Database, byte[] Prefix)
     public static DataQuery FromUrl(string url)
     {
         var parameters = QueryHelpers.ParseQuery(new Uri(url).Query);
-        var database = Get("db") is { } text && byte.TryParse(text, CultureInfo.InvariantCulture, out var db) ? db : 0;
+        var database = byte.TryParse(Get("db"), CultureInfo.InvariantCulture, out var db) && db <= MaxDatabase ? db : 0;
         return new DataQuery(database, GetBytes("prefix") ?? [])
         {
             Shard = Get("shard"),
@@ -52,17 +53,21 @@ public sealed record DataQuery(int Database, byte[] Prefix)
             new("shard", Shard),
             new("db", Database == 0 ? null : $"{Database}"),
             new("prefix", Prefix is [] ? null : ByteText.Format(Prefix)),
-            new("index", Index is null ? null : ByteText.Format(Index)),
+            new("index", Index is null || !Fits(Search) ? null : ByteText.Format(Index)),
             new("query", Index is null ? null : Search),
             new("key", Key is null ? null : ByteText.Format(Key)),
         ];
-        return QueryHelpers.AddQueryString(
-            "data", parameters.Where(parameter => Uri.EscapeDataString(parameter.Value ?? "").Length <= MaxUrlValue));
+        return QueryHelpers.AddQueryString("data", parameters.Where(parameter => Fits(parameter.Value)));
+
+        static bool Fits(string? value) => Uri.EscapeDataString(value ?? "").Length <= MaxUrlValue;
     }
 
     /// <summary>Returns whether another query lists the same page of keys.</summary>
     public bool HasSameList(DataQuery other) =>
-        WithKey(null).ToUrl() == other.WithKey(null).ToUrl() && KeyCursors.SequenceEqual(other.KeyCursors);
+        (Shard, Database, Search, Index is null) == (other.Shard, other.Database, other.Search, other.Index is null)
+        && Prefix.AsSpan().SequenceEqual(other.Prefix)
+        && Index.AsSpan().SequenceEqual(other.Index)
+        && KeyCursors.SequenceEqual(other.KeyCursors);
 
     /// <summary>Returns whether another query selects the same key.</summary>
     public bool HasSameKey(DataQuery other) => Selects(other.Database, other.Key);

@@ -35,12 +35,14 @@ public sealed record DataView(
         && !(own?.Version > latest?.Version);
 
     /// <summary>Reads everything that a query asks for.</summary>
+    /// <param name="list">A view whose keys are those of the query; null to read them.</param>
     /// <exception cref="NodeException">No node is reachable, or the source has failed.</exception>
     public static async Task<DataView> LoadAsync(
         NodeClient nodes,
         ClusterStatus cluster,
         Func<string?, ClusterStatus?> findShard,
         DataQuery query,
+        DataView? list,
         CancellationToken cancellationToken)
     {
         var shards = query.Shard is null
@@ -49,7 +51,7 @@ public sealed record DataView(
                 FindSource(cluster).Address, query.Key ?? query.Prefix, cancellationToken);
         var source = FindSource(await GetShardAsync(query.Shard));
         var client = new DataClient(nodes, query.Database);
-        var list = await ListAsync(client, source, query, cancellationToken) with { Shards = shards };
+        list = (list ?? await ListAsync(client, source, query, cancellationToken)) with { Shards = shards };
         if (query.Key is not { } key)
         {
             return list;

@@ -35,6 +35,9 @@ public sealed class Draft
 
     public bool HasEscapes { get; set; }
 
+    /// <summary>Whether the draft is on its way, and so must neither change nor be sent again.</summary>
+    public bool IsSaving { get; set; }
+
     /// <summary>Whether the user has typed anything.</summary>
     public bool IsChanged => (NewKey, NewName, Value) != _unchanged;
 
@@ -60,18 +63,29 @@ public sealed class Draft
         : KeyTypes.IsText(Type) ? page.Elements[0]
         : page.Elements.FirstOrDefault(other => Element?.NameBase64.SequenceEqual(other.NameBase64) == true);
 
-    /// <summary>Returns the request that saves the draft.</summary>
-    /// <param name="expected">The key as it must be for that; null if it must not exist.</param>
-    public DataEdit CreateEdit(KeyListing? expected)
+    /// <summary>Returns the request that saves the draft, unless the key has changed.</summary>
+    public DataEdit CreateEdit()
     {
         var name = AsksForName ? GetBytes(NewName) : Element?.NameBase64 ?? [];
         var needsSameVersion = KeyTypes.IsText(Type) || Element is not null;
         return new DataEdit(DataEdit.Put, Key?.KeyBase64 ?? GetBytes(NewKey), Type, name, GetBytes(Value))
         {
-            IfMatch = expected is null ? null : needsSameVersion ? expected.Etag : "*",
-            IfNoneMatch = expected is null ? "*" : null,
+            IfMatch = Key is null ? null : needsSameVersion ? Key.Etag : "*",
+            IfNoneMatch = Key is null ? "*" : null,
         };
     }
+
+    /// <summary>Returns the request that saves the draft over a changed key; null if it does not fit there.</summary>
+    /// <param name="current">The key as the user has seen it; null if it has been deleted.</param>
+    public DataEdit? CreateOverwrite(KeyListing? current) => current switch
+    {
+        null when Type == KeyTypes.List && Element is not null => null,
+        null => CreateEdit() with { IfMatch = null, IfNoneMatch = "*" },
+        _ when current.Type != Type => null,
+
+        // An index must still mean the element that the user has seen. Any other key may be too busy for that.
+        _ => CreateEdit() with { IfMatch = Type == KeyTypes.List && Element is not null ? current.Etag : "*" },
+    };
 
     private byte[] GetBytes(string text) => HasEscapes ? ByteText.Parse(text) : Encoding.UTF8.GetBytes(text);
 }

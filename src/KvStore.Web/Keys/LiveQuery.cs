@@ -16,27 +16,33 @@ internal sealed class LiveQuery(NodeClient nodes, Func<ClusterStatus> getCluster
     /// <summary>Returns the nodes of a shard by its name, or null if they are unknown.</summary>
     public Func<string?, ClusterStatus?> FindShard { get; init; } = _ => null;
 
-    /// <summary>Returns the pause after a load. It is capped, because a load may only have waited for a node.</summary>
-    public static TimeSpan GetPause(TimeSpan loadTime)
+    /// <summary>The keys for the first result, so that a value need not wait for a search again; or null.</summary>
+    public DataView? KnownList { get; init; }
+
+    /// <summary>Returns the pause after a load. Unless it has searched, it may only have waited for a node.</summary>
+    public static TimeSpan GetPause(TimeSpan loadTime, bool isSearch = false)
     {
         var pause = MinInterval + (PausePerLoad * loadTime);
-        return pause < MaxPause ? pause : MaxPause;
+        return pause < MaxPause || isSearch ? pause : MaxPause;
     }
 
     /// <summary>Reports results and errors on the caller's context, and returns when it is canceled.</summary>
     public async Task RunAsync(
         DataQuery query, Action<DataView> onResult, Action<string> onError, CancellationToken cancellationToken)
     {
+        var list = KnownList;
         while (!cancellationToken.IsCancellationRequested)
         {
             try
             {
                 var startedAt = Stopwatch.GetTimestamp();
-                var view = await DataView.LoadAsync(nodes, getCluster(), FindShard, query, cancellationToken);
+                var view = await DataView.LoadAsync(nodes, getCluster(), FindShard, query, list, cancellationToken);
                 cancellationToken.ThrowIfCancellationRequested();
                 query = view.Query;
+                list = null;
                 onResult(view);
-                await Task.Delay(GetPause(Stopwatch.GetElapsedTime(startedAt)), cancellationToken);
+                var pause = GetPause(Stopwatch.GetElapsedTime(startedAt), isSearch: query.Index is not null);
+                await Task.Delay(pause, cancellationToken);
                 if (!view.Replicas.Any(view.IsStale))
                 {
                     await WaitForChangeAsync(view, cancellationToken);

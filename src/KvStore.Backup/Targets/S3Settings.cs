@@ -30,16 +30,14 @@ internal sealed partial record S3Settings(string Bucket, string Prefix)
     /// <exception cref="BackupSettingException">The URL or a variable is invalid.</exception>
     public static S3Settings Parse(string url, Func<string, string?> getSetting)
     {
-        var parts = url[Scheme.Length..].TrimEnd('/').Split('/', 2);
-        var prefix = parts is [_, var path] ? $"{path}/" : "";
-        if (!BucketPattern().IsMatch(parts[0]) || !PrefixPattern().IsMatch(prefix))
+        if (RemoteUrl.Split(url, Scheme) is not var (bucket, prefix) || !BucketPattern().IsMatch(bucket))
         {
             throw BackupSettingException.ForUrl(
                 "s3://bucket or s3://bucket/prefix, with letters, digits and . _ - = in the names. The server belongs "
                 + "in AWS_ENDPOINT_URL, and the key in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
         }
 
-        return new S3Settings(parts[0], prefix)
+        return new S3Settings(bucket, prefix)
         {
             Endpoint = ReadEndpoint("AWS_ENDPOINT_URL_S3", getSetting) ?? ReadEndpoint("AWS_ENDPOINT_URL", getSetting),
             Region = ReadRegion("AWS_REGION", getSetting) ?? ReadRegion("AWS_DEFAULT_REGION", getSetting),
@@ -75,7 +73,4 @@ internal sealed partial record S3Settings(string Bucket, string Prefix)
 
     [GeneratedRegex(@"^[A-Za-z0-9][A-Za-z0-9._-]*\z")]
     private static partial Regex BucketPattern();
-
-    [GeneratedRegex(@"^([A-Za-z0-9_=-][A-Za-z0-9._=-]*/)*\z")]
-    private static partial Regex PrefixPattern();
 }

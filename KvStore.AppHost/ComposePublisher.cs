@@ -9,6 +9,7 @@ internal static class ComposePublisher
     [
         "BACKUP_INTERVAL_HOURS", "BACKUP_RETENTION_HOURS", "BACKUP_MAX_LOG_MB", "BACKUP_S3_PATH_STYLE",
         "AWS_ENDPOINT_URL", "AWS_REGION", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN",
+        "AZURE_STORAGE_CONNECTION_STRING",
     ];
 
     /// <summary>

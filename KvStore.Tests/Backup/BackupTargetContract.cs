@@ -3,7 +3,7 @@ using KvStore.Backup;
 namespace KvStore.Tests.Backup;
 
 /// <summary>
-/// What every <see cref="IBackupTarget"/> guarantees. The system tests run these tests against real S3 servers too.
+/// What every <see cref="IBackupTarget"/> guarantees. The system tests run these tests against real servers too.
 /// </summary>
 public abstract class BackupTargetContract : IDisposable
 {

@@ -162,7 +162,8 @@ internal static class CliApplication
                   CLUSTER_SECRET_FILE  A file that contains the secret.
                   REDIS_PASSWORD       Takes the secret's place if the cluster has none.
                   TLS_CA_CERT_FILE     Certificate authorities to trust (PEM).
-                  BACKUP_URL, AWS_*    Where the backups are, as on the nodes.
+                  BACKUP_URL           Where the backups are, as on the nodes.
+                  AWS_*, AZURE_*       How to reach them, as on the nodes.
 
                 Exit codes:
                   0    Success.

@@ -4,10 +4,10 @@ namespace KvStore.Backup;
 public static class BackupTarget
 {
     /// <summary>The valid forms of a URL, as a phrase for error messages.</summary>
-    public const string UrlForms = "a directory, file:///directory or s3://bucket/prefix";
+    public const string UrlForms = "a directory, file:///directory, s3://bucket/prefix or azblob://container/prefix";
 
     /// <summary>Validates the URL and the settings, and creates the target. Does no I/O.</summary>
-    /// <param name="url">A path, <c>file:///path</c> or <c>s3://bucket/prefix</c>.</param>
+    /// <param name="url">One of the <see cref="UrlForms"/>.</param>
     /// <param name="getSetting">Returns a setting such as <c>AWS_REGION</c> in its normal spelling, or null.</param>
     /// <exception cref="BackupSettingException">The URL or a setting is invalid.</exception>
     public static IBackupTarget Create(string url, Func<string, string?> getSetting)
@@ -15,6 +15,11 @@ public static class BackupTarget
         if (url.StartsWith(S3Settings.Scheme, StringComparison.OrdinalIgnoreCase))
         {
             return new S3Target(S3Settings.Parse(url, getSetting));
+        }
+
+        if (url.StartsWith(AzureBlobSettings.Scheme, StringComparison.OrdinalIgnoreCase))
+        {
+            return new AzureBlobTarget(AzureBlobSettings.Parse(url, getSetting));
         }
 
         if (url.StartsWith("file:", StringComparison.OrdinalIgnoreCase))
@@ -31,9 +36,13 @@ public static class BackupTarget
         // A mistyped URL must not become a local directory, where the backups would be lost with the machine.
         var colon = url.IndexOf(':', StringComparison.Ordinal);
         var hasScheme = colon > 1 && url.AsSpan(0, colon).IndexOfAny('/', '\\') < 0;
-        var isMistypedUrl = hasScheme || url.StartsWith("s3//", StringComparison.OrdinalIgnoreCase);
+        var isMistypedUrl = hasScheme
+            || url.StartsWith("s3//", StringComparison.OrdinalIgnoreCase)
+            || url.StartsWith("azblob//", StringComparison.OrdinalIgnoreCase);
         return isMistypedUrl || string.IsNullOrWhiteSpace(url) || url.Contains('\0', StringComparison.Ordinal)
-            ? throw BackupSettingException.ForUrl($"{UrlForms}. An S3 server's address belongs in AWS_ENDPOINT_URL")
+            ? throw BackupSettingException.ForUrl(
+                $"{UrlForms}. An S3 server's address belongs in AWS_ENDPOINT_URL, and that of an Azure storage account "
+                + $"in {AzureStorageAccount.Setting}")
             : new DirectoryTarget(url);
     }
 }

@@ -1,6 +1,6 @@
 namespace KvStore.Backup;
 
-/// <summary>A flat store of named objects that holds backups: a directory, or a prefix in an S3 bucket.</summary>
+/// <summary>A flat store of named objects that holds backups, in a directory, S3 or Azure Blob Storage.</summary>
 /// <remarks>
 /// <para>
 /// The interface has no conditional writes and no renames, because S3-compatible servers implement them unreliably.

@@ -2,7 +2,7 @@ using System.Buffers;
 
 namespace KvStore.Backup;
 
-/// <summary>The names that mean the same on every file system and S3 server.</summary>
+/// <summary>The names that mean the same on every file system and object storage service.</summary>
 /// <remarks>
 /// A name consists of segments that are separated by slashes. A segment has ASCII letters, digits, <c>-</c>, <c>_</c>
 /// and <c>.</c>, and does not start with a dot. Callers must not use one name as another name's directory, or two names

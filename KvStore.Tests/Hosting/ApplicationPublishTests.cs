@@ -158,6 +158,17 @@ public sealed class ApplicationPublishTests : IDisposable
     }
 
     [LinuxFact(LinuxPrograms)]
+    public async Task The_connection_string_for_backups_to_Azure_comes_from_the_env_file()
+    {
+        var services = await PublishServicesAsync(builder =>
+            builder.AddKvStore("db").WithBackup(builder.AddConnectionString("blobs"), container: "backups"));
+
+        var variables = services["db-follower1"]!["environment"]!;
+        Assert.Equal("azblob://backups/db", $"{variables["BACKUP_URL"]}");
+        Assert.StartsWith("${BLOBS:?", $"{variables["AZURE_STORAGE_CONNECTION_STRING"]}");
+    }
+
+    [LinuxFact(LinuxPrograms)]
     [SupportedOSPlatform("linux")]
     public async Task Secrets_are_private_and_change_only_when_the_operator_changes_them()
     {

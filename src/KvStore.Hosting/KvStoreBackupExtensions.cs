@@ -7,15 +7,17 @@ namespace Aspire.Hosting;
 public static class KvStoreBackupExtensions
 {
     internal const string UrlSetting = "BACKUP_URL";
+    internal const string AzureConnectionSetting = "AZURE_STORAGE_CONNECTION_STRING";
 
     /// <summary>Enables scheduled snapshots and continuous archiving of the log, for point-in-time restore.</summary>
     /// <param name="cluster">The cluster.</param>
     /// <param name="url">
-    /// <c>s3://bucket/prefix</c>, or a directory relative to the AppHost's directory. For a directory, a published
-    /// cluster uses a volume that all nodes share.
+    /// <c>s3://bucket/prefix</c>, <c>azblob://container/prefix</c>, or a directory relative to the AppHost's directory.
+    /// For a directory, a published cluster uses a volume that all nodes share.
     /// </param>
     /// <remarks>
-    /// For S3, the nodes read the standard <c>AWS_*</c> variables. Set them on the cluster with <c>WithEnvironment</c>.
+    /// For S3, the nodes read the standard <c>AWS_*</c> variables, and for Azure
+    /// <c>AZURE_STORAGE_CONNECTION_STRING</c>. Set them on the cluster with <c>WithEnvironment</c>.
     /// In a test, the backups go to a temporary directory instead, unless <c>KvStore:Isolated</c> is false.
     /// </remarks>
     /// <exception cref="ArgumentException"><paramref name="url"/> is empty.</exception>
@@ -33,9 +35,9 @@ public static class KvStoreBackupExtensions
     /// <summary>Enables backups to a location that is chosen when the application is started or deployed.</summary>
     /// <param name="cluster">The cluster.</param>
     /// <param name="url">
-    /// A parameter whose value is <c>s3://bucket/prefix</c>, or a directory relative to the AppHost's directory. An
-    /// optional parameter without a value means no backups. In a published cluster, <c>/backups</c> is a volume that
-    /// all nodes share.
+    /// A parameter whose value is <c>s3://bucket/prefix</c>, <c>azblob://container/prefix</c>, or a directory relative
+    /// to the AppHost's directory. An optional parameter without a value means no backups. In a published cluster,
+    /// <c>/backups</c> is a volume that all nodes share.
     /// </param>
     [AspireExportIgnore(Reason = "Other languages call the overload that takes a string or a parameter.")]
     public static IResourceBuilder<KvStoreResource> WithBackup(
@@ -53,10 +55,45 @@ public static class KvStoreBackupExtensions
         });
     }
 
+    /// <summary>Enables backups to Azure Blob Storage or to its emulator, for point-in-time restore.</summary>
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="storage">
+    /// A blob container from <c>AddBlobContainer</c>, or any resource with the connection string of a storage account,
+    /// such as one from <c>AddBlobs</c> or <c>AddConnectionString</c>.
+    /// </param>
+    /// <param name="container">The name of an existing container. The default is that of a blob container.</param>
+    /// <param name="prefix">The folder in the container. The default is the cluster's name.</param>
+    /// <remarks>
+    /// The nodes serve clients while the storage is down, and archive those writes later. In a test, the backups go to
+    /// a temporary directory instead, unless <c>KvStore:Isolated</c> is false.
+    /// </remarks>
+    /// <exception cref="ArgumentException">Neither the resource nor the arguments name a container.</exception>
+    [AspireExport("withBlobBackup")]
+    public static IResourceBuilder<KvStoreResource> WithBackup(
+        this IResourceBuilder<KvStoreResource> cluster,
+        IResourceBuilder<IResourceWithConnectionString> storage,
+        string? container = null,
+        string? prefix = null)
+    {
+        var containerName = string.IsNullOrWhiteSpace(container)
+            ? storage.Resource.GetConnectionProperties().LastOrDefault(item => item.Key == "BlobContainerName").Value
+            : ReferenceExpression.Create($"{container}");
+        if (containerName is null)
+        {
+            throw new ArgumentException(
+                $"'{storage.Resource.Name}' is not a blob container, so name one: WithBackup(storage, \"backups\").",
+                nameof(container));
+        }
+
+        var url = ReferenceExpression.Create($"azblob://{containerName}/{prefix ?? cluster.Resource.Name}");
+        return cluster.WithEnvironment(AzureConnectionSetting, storage).WithEnvironment(UrlSetting, url);
+    }
+
     /// <summary>Enables scheduled snapshots and continuous archiving of the log, for point-in-time restore.</summary>
     /// <param name="cluster">The cluster.</param>
     /// <param name="url">
-    /// <c>s3://bucket/prefix</c>, a directory relative to the AppHost's directory, or a parameter with either.
+    /// <c>s3://bucket/prefix</c>, <c>azblob://container/prefix</c>, a directory relative to the AppHost's directory, or
+    /// a parameter with one of them.
     /// </param>
     [AspireExport("withBackup")]
     internal static IResourceBuilder<KvStoreResource> WithBackupUrlOrParameter(

@@ -41,5 +41,8 @@ internal static class TestIsolation
         var hasBackups = variables.GetValueOrDefault(KvStoreBackupExtensions.UrlSetting) is not (null or "");
         variables[KvStoreBackupExtensions.UrlSetting] =
             hasBackups ? Path.Combine(node.Cluster.Root.DataPath, "backups") : "";
+
+        // A node would not start until the storage account had been provisioned.
+        variables.Remove(KvStoreBackupExtensions.AzureConnectionSetting);
     }
 }

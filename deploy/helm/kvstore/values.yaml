@@ -94,10 +94,16 @@ tls:
   clusterDomain: cluster.local
 
 backup:
-  # s3://bucket/prefix, or /backups together with existingClaim. Empty for no backups.
+  # s3://bucket/prefix, azblob://container/prefix, or /backups together with existingClaim. Empty for no backups.
   url: ""
-  # A Secret with the AWS_… variables.
+  # A Secret with the AWS_… variables, or with AZURE_STORAGE_CONNECTION_STRING.
   existingSecret: ""
+  # Reaches Azure Blob Storage with Microsoft Entra Workload ID, which needs no Secret.
+  azure:
+    # The storage account, such as https://ACCOUNT.blob.core.windows.net
+    endpoint: ""
+    # The managed identity's client ID. With serviceAccount.name, annotate that account instead.
+    clientId: ""
   # A ReadWriteMany claim, which is mounted at /backups.
   existingClaim: ""
   intervalHours: 24

@@ -58,6 +58,10 @@ env:
   - {name: BACKUP_INTERVAL_HOURS, value: {{ quote $.Values.backup.intervalHours }}}
   - {name: BACKUP_RETENTION_HOURS, value: {{ quote $.Values.backup.retentionHours }}}
   {{- end }}
+  {{- with (.Values.backup.azure).endpoint }}
+  - {name: AZURE_STORAGE_CONNECTION_STRING, value: {{ quote . }}}
+  - {name: AZURE_TOKEN_CREDENTIALS, value: WorkloadIdentityCredential}
+  {{- end }}
   {{- include "kvstore.telemetryEnv" (list . "$(NODE_ID)") | nindent 2 }}
   {{- with .Values.extraEnv }}
   {{- toYaml . | nindent 2 }}

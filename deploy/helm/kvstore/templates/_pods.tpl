@@ -1,9 +1,14 @@
 {{/* The metadata of a pod. Takes (list $ component). */}}
 {{- define "kvstore.podMetadata" -}}
 {{- $ := first . -}}
+{{- $labels := merge (dict) ($.Values.podLabels | default dict) -}}
+{{- /* Azure's webhook gives a token only to the pods with this label, and only the nodes need one. */ -}}
+{{- if and ($.Values.backup.azure).endpoint (has (last .) (list "node" "read-replica")) -}}
+  {{- $_ := set $labels "azure.workload.identity/use" "true" -}}
+{{- end -}}
 labels:
   {{- include "kvstore.selector" . | nindent 2 }}
-  {{- with $.Values.podLabels }}
+  {{- with $labels }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
 {{- with $.Values.podAnnotations }}

@@ -104,9 +104,7 @@ spec:
 {{- define "kvstore.nodeResources" }}
 ---
 {{- $fullname := include "kvstore.fullname" . }}
-{{- if and .Values.backup.url (not (hasPrefix "s3://" .Values.backup.url)) (not .Values.backup.existingClaim) (not .Values.extraVolumes) }}
-{{- fail "backup.url is a directory, which all nodes must share. Set backup.existingClaim to a ReadWriteMany claim, or use s3://bucket/prefix." }}
-{{- end }}
+{{- include "kvstore.validateBackup" . }}
 {{- include "kvstore.statefulSet" (set (omit . "IsReadReplica") "IsReadReplica" false) }}
 {{- if ne (include "kvstore.readReplicaCount" .) "0" }}
 ---

@@ -5,7 +5,11 @@ metadata:
   name: {{ include "kvstore.fullname" . }}
   namespace: {{ .Release.Namespace }}
   labels: {{- include "kvstore.labels" (list . "node") | nindent 4 }}
-  {{- with .Values.serviceAccount.annotations }}
+  {{- $annotations := merge (dict) (.Values.serviceAccount.annotations | default dict) }}
+  {{- with (.Values.backup.azure).clientId }}
+  {{- $_ := set $annotations "azure.workload.identity/client-id" . }}
+  {{- end }}
+  {{- with $annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 automountServiceAccountToken: false

@@ -92,17 +92,27 @@ public sealed class DataLocationTests : IDisposable
         }
     }
 
-    [Fact]
-    public async Task Publishing_to_Kubernetes_fails_and_points_to_the_chart()
+    [Theory]
+    [InlineData(typeof(KubernetesEnvironmentResource), "emptyDir volumes")]
+    [InlineData(typeof(AzureKubernetesEnvironmentResource), "emptyDir volumes")]
+    [InlineData(typeof(RadiusEnvironmentResource), "Radius runs each node as a Kubernetes Deployment")]
+    [InlineData(typeof(AzureContainerAppEnvironmentResource), "Container Apps has only temporary disks")]
+    [InlineData(typeof(DerivedEnvironmentResource), "Container Apps has only temporary disks")]
+    [InlineData(typeof(AzureAppServiceEnvironmentResource), "App Service has only temporary disks")]
+    [InlineData(typeof(AzureSandboxGroupResource), "does not give each node a persistent disk")]
+    public async Task Publishing_where_writes_could_be_lost_fails_and_points_to_the_chart(Type target, string reason)
     {
         var builder = CreateBuilder("--operation", "publish", "--output-path", _appHostDirectory.Path);
-        builder.AddResource(new KubernetesEnvironmentResource("k8s"));
+        builder.AddResource((IResource)Activator.CreateInstance(target, "cloud")!);
         builder.AddKvStore("shop").WithDataVolume();
         await using var app = builder.Build();
 
         var error = await Assert.ThrowsAsync<DistributedApplicationException>(() => app.StartAsync(TestRun.Token));
 
-        Assert.Contains("deploy/helm/kvstore", error.Message, StringComparison.Ordinal);
+        Assert.All(
+            ["'shop' cannot be published to 'cloud'", reason, "deploy/helm/kvstore", "(AKS)"],
+            text => Assert.Contains(text, error.Message, StringComparison.Ordinal));
+        Assert.Empty(Directory.GetFileSystemEntries(_appHostDirectory.Path));
     }
 
     [Fact]
@@ -133,6 +143,22 @@ public sealed class DataLocationTests : IDisposable
         });
     }
 
-    // Has the name of the type in the Aspire.Hosting.Kubernetes package.
+    // These have the names of the types in Aspire's packages.
+    private interface IAzureComputeEnvironmentResource : IComputeEnvironmentResource;
+
+    private abstract class AzureEnvironment(string name) : Resource(name), IAzureComputeEnvironmentResource;
+
     private sealed class KubernetesEnvironmentResource(string name) : Resource(name), IComputeEnvironmentResource;
+
+    private sealed class RadiusEnvironmentResource(string name) : Resource(name), IComputeEnvironmentResource;
+
+    private sealed class AzureKubernetesEnvironmentResource(string name) : AzureEnvironment(name);
+
+    private sealed class AzureAppServiceEnvironmentResource(string name) : AzureEnvironment(name);
+
+    private sealed class AzureSandboxGroupResource(string name) : AzureEnvironment(name);
+
+    private class AzureContainerAppEnvironmentResource(string name) : AzureEnvironment(name);
+
+    private sealed class DerivedEnvironmentResource(string name) : AzureContainerAppEnvironmentResource(name);
 }

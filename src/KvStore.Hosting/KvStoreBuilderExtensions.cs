@@ -47,7 +47,7 @@ public static class KvStoreBuilderExtensions
         {
             if (builder.ExecutionContext.IsPublishMode)
             {
-                resource.ThrowIfDeployedToKubernetes(start.Model);
+                resource.ThrowIfTargetIsUnsupported(start.Model);
             }
 
             if (resource.IsIsolated)

@@ -32,6 +32,9 @@ internal static class Prerequisites
     /// <summary>The <c>node_modules</c> folder installed from <c>Libraries/package.json</c>.</summary>
     public static string NodeModules => GetVariable("KVSTORE_NODE_MODULES", "the installed node_modules folder");
 
+    /// <summary>The path of the hosting package, in a version that NuGet has not cached.</summary>
+    public static string HostingPackage => GetVariable("KVSTORE_HOSTING_PACKAGE", "the path of the packed package");
+
     /// <summary>The script that controls the running Kubernetes cluster, such as <c>.ci/kind.sh</c>.</summary>
     public static string KubernetesScript => GetVariable("KVSTORE_KUBERNETES", "the script of a Kubernetes cluster");
 

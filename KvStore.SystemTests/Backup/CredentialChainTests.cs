@@ -82,7 +82,7 @@ public sealed class CredentialChainTests(RcloneServer server) : IClassFixture<Rc
         {
             proxy.Stop();
             var request = await new StreamReader(connection.GetStream()).ReadLineAsync(TestRun.Token);
-            Assert.Equal($"CONNECT {S3Server.Bucket}.s3.{expectedRegion}.amazonaws.com:443 HTTP/1.1", request);
+            Assert.Equal($"CONNECT {StorageServer.Bucket}.s3.{expectedRegion}.amazonaws.com:443 HTTP/1.1", request);
         }
 
         await list;
@@ -120,7 +120,7 @@ public sealed class CredentialChainTests(RcloneServer server) : IClassFixture<Rc
             }
         }
 
-        var result = await PublishedTool.RunAsync(variables, "backup", "list", "--url", S3Server.CreateUrl());
+        var result = await PublishedTool.RunAsync(variables, "backup", "list", "--url", server.CreateUrl());
 
         Assert.True(result.Error.Contains(expected, StringComparison.Ordinal), $"{result}");
     }

@@ -51,10 +51,10 @@ public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLi
         AUTH @user password → +OK
         """;
 
-    private const int KeysPerPrefix = 12;
+    private const int KeysPerPrefix = 13;
 
     private readonly TemporaryFolder _folder = new();
-    private S3Server? _server;
+    private StorageServer? _server;
 
     public static TheoryData<string> Targets => ["directory", "rclone", "SeaweedFS"];
 
@@ -89,9 +89,7 @@ public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLi
             """);
         await WaitUntilArchivedAsync();
         (await RunBackupAsync("verify")).AssertSuccess();
-        var flush = (await RunBackupAsync("log", "--flushes", "--json")).Json.GetArray("writes").Single();
-        var secondBefore = flush.GetProperty("time").GetDateTimeOffset().AddSeconds(-1).ToOffset(TimeSpan.FromHours(2));
-        var restored = await RestoreAsync("--time", $"{secondBefore:O}");
+        var restored = await RestoreSecondBeforeFlushAsync();
 
         Assert.Equal(snapshot.GetInt64("index"), restored.GetInt64("snapshot_index"));
         Assert.Equal(3 * KeysPerPrefix, restored.GetInt64("key_count"));
@@ -114,7 +112,7 @@ public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLi
         await StartAsync("rclone");
         await WaitUntilArchivedAsync();
 
-        await (fault == "dead" ? _server!.KillAsync() : _server!.PauseAsync());
+        await (fault == "dead" ? _server!.StopAsync() : _server!.PauseAsync());
         await WriteAsync("old_leader_");
         var leader = await FailOverAsync();
         await WriteAsync("new_leader_");
@@ -126,7 +124,37 @@ public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLi
         (await RunBackupAsync("verify")).AssertSuccess();
         await RestoreAsync();
         await CheckAsync("old_leader_", "new_leader_");
-        Assert.Empty(Cluster.Log.Find(S3Server.SecretAccessKey));
+        Assert.Empty(Cluster.Log.Find(_server.Secret));
+    }
+
+    [Theory]
+    [InlineData("dead")]
+    [InlineData("hanging")]
+    public async Task A_point_in_an_outage_of_Azurite_is_restored_with_every_write_before_it(string fault)
+    {
+        await StartAsync("Azurite");
+        await WriteAsync("snapshot_");
+        (await RunBackupAsync("create")).AssertSuccess();
+
+        await (fault == "dead" ? _server!.StopAsync() : _server!.PauseAsync());
+        await WriteAsync("old_leader_");
+        var leader = await FailOverAsync();
+        await WriteAsync("new_leader_");
+        await WaitForOneSecondOfClusterTimeAsync();
+        await AssertRepliesAsync("FLUSHALL → +OK\nSET after v → +OK");
+        await leader.WaitForAlarmAsync("backup", isRaised: true);
+        Assert.DoesNotContain(_server.Secret, $"{await leader.GetStatusAsync()}", StringComparison.Ordinal);
+        await (fault == "dead" ? _server.StartAsync() : _server.ResumeAsync());
+
+        await WaitUntilArchivedAsync();
+        await leader.WaitForAlarmAsync("backup", isRaised: false);
+        (await RunBackupAsync("verify")).AssertSuccess();
+        var restored = await RestoreSecondBeforeFlushAsync();
+
+        Assert.Equal(3 * KeysPerPrefix, restored.GetInt64("key_count"));
+        await CheckAsync("snapshot_", "old_leader_", "new_leader_");
+        await AssertRepliesAsync("EXISTS after → :0");
+        Assert.Empty(Cluster.Log.Find(_server.Secret));
     }
 
     [Theory]
@@ -181,10 +209,16 @@ public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLi
     // Starts the nodes with a target of some kind, whose settings the tool gets too.
     private async Task StartAsync(string kind)
     {
-        Cluster.Settings["BACKUP_URL"] = kind == "directory" ? _folder.Path : S3Server.CreateUrl();
-        if (kind != "directory")
+        _server = kind switch
         {
-            _server = kind == "rclone" ? new RcloneServer() : new SeaweedServer();
+            "rclone" => new RcloneServer(),
+            "SeaweedFS" => new SeaweedServer(),
+            "Azurite" => new AzuriteServer(),
+            _ => null,
+        };
+        Cluster.Settings["BACKUP_URL"] = _server?.CreateUrl() ?? _folder.Path;
+        if (_server is not null)
+        {
             await _server.StartAsync();
             _server.Variables.ToList().ForEach(variable => Cluster.Settings[variable.Key] = variable.Value);
         }
@@ -215,6 +249,13 @@ public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLi
         result.AssertSuccess();
         await Cluster.StartAsync();
         return result.Json;
+    }
+
+    private async Task<JsonElement> RestoreSecondBeforeFlushAsync()
+    {
+        var flush = (await RunBackupAsync("log", "--flushes", "--json")).Json.GetArray("writes").Single();
+        var secondBefore = flush.GetProperty("time").GetDateTimeOffset().AddSeconds(-1).ToOffset(TimeSpan.FromHours(2));
+        return await RestoreAsync("--time", $"{secondBefore:O}");
     }
 
     // Runs a reply table on the leader. The reply … stands for any success.

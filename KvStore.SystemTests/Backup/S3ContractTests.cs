@@ -6,7 +6,7 @@ namespace KvStore.SystemTests.Backup;
 /// <summary>The contract of a target, and the errors that an operator can cause, against a real S3 server.</summary>
 public abstract class S3ContractTests(S3Server server) : BackupTargetContract
 {
-    private readonly string _url = S3Server.CreateUrl();
+    private readonly string _url = server.CreateUrl();
 
     [Theory]
     [InlineData("AWS_SECRET_ACCESS_KEY", "wrong", "denied access")]

@@ -88,6 +88,7 @@ public static class Settings
         Node("AWS_ENDPOINT_URL_S3"),
         Node("AWS_ENDPOINT_URL"),
         Node("BACKUP_S3_PATH_STYLE").AsSwitch("whether the bucket is in the path instead of the host name"),
+        Node("AZURE_STORAGE_CONNECTION_STRING") with { IsSecret = true },
 
         Proxy("READER_PORT").AsNumber(0, ushort.MaxValue, "the port of the reader endpoint, or 0 for any free port"),
         Proxy("LEADER_TIMEOUT_MS").AsNumber(1, MaxMs, "how long a request waits for a leader"),

@@ -26,6 +26,37 @@ public sealed class RocksDbEngineTests : IDisposable
         int CountLines(string text) => lines.Count(line => line.Contains(text, StringComparison.Ordinal));
     }
 
+    [Fact]
+    public void Closing_leaves_a_database_alone_that_has_been_restored_to_its_path()
+    {
+        if (OperatingSystem.IsWindows())
+        {
+            Assert.Skip("Windows does not move a directory with open files.");
+        }
+
+        var path = Path.Combine(_folder.Path, "db");
+        var restored = Path.Combine(_folder.Path, "restored");
+        using (var other = new RocksDbEngine(restored))
+        {
+            using var batch = other.CreateBatch();
+            batch.Put(ColumnFamily.StateA, "a"u8, "1"u8);
+            other.Commit(batch, sync: true);
+        }
+
+        new RocksDbEngine(restored).Dispose(); // Its manifest now differs from that of a new database.
+        var engine = new RocksDbEngine(path);
+        Directory.Move(path, $"{path}.old");
+        Directory.Move(restored, path);
+        var before = ReadFiles();
+
+        engine.Dispose();
+
+        Assert.Equal(before, ReadFiles());
+
+        Dictionary<string, byte[]> ReadFiles() =>
+            Directory.GetFiles(path).ToDictionary(file => file, File.ReadAllBytes);
+    }
+
     [Theory]
     [InlineData("a", "a\0", "a=1")]
     [InlineData("b", "b\0", "b=")]

@@ -34,6 +34,8 @@ internal sealed unsafe partial class RocksDbDatabase : SafeHandle
 
     private readonly nint[] _families = new nint[FamilyNames.Length];
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly string _directory;
+    private readonly string? _identity;
     private readonly long _cacheBytes;
     private readonly long _budgetBytes;
     private readonly nint _blockCache;
@@ -51,6 +53,7 @@ internal sealed unsafe partial class RocksDbDatabase : SafeHandle
     public RocksDbDatabase(string directory, long cacheBytes, long budgetBytes, bool isDamaged)
         : base(invalidHandleValue: 0, ownsHandle: true)
     {
+        _directory = directory;
         _cacheBytes = cacheBytes;
         _budgetBytes = budgetBytes;
         _blockCache = RocksDbOptions.CreateBlockCache(cacheBytes / MinBlockCacheDivisor);
@@ -68,6 +71,8 @@ internal sealed unsafe partial class RocksDbDatabase : SafeHandle
             DestroyOptions();
             throw RocksDbErrors.FromOpen(message, directory);
         }
+
+        _identity = ReadIdentity();
     }
 
     public override bool IsInvalid => handle == 0;
@@ -347,9 +352,19 @@ internal sealed unsafe partial class RocksDbDatabase : SafeHandle
 
     protected override bool ReleaseHandle()
     {
-        Array.ForEach(_families, rocksdb_column_family_handle_destroy);
-        rocksdb_close(handle);
-        DestroyOptions();
+        // An operator may have moved the directory away, and restored a backup in its place. Closing would write this
+        // database's manifest over that one's. Leaving it open loses nothing, just as a crash does not.
+        if (Directory.Exists(_directory) && ReadIdentity() != _identity)
+        {
+            rocksdb_cancel_all_background_work(handle, wait: 1);
+        }
+        else
+        {
+            Array.ForEach(_families, rocksdb_column_family_handle_destroy);
+            rocksdb_close(handle);
+            DestroyOptions();
+        }
+
         _closed.SetResult();
         return true;
     }
@@ -379,6 +394,19 @@ internal sealed unsafe partial class RocksDbDatabase : SafeHandle
             checksum);
 
         static string ToText(byte* text) => Utf8StringMarshaller.ConvertToManaged(text)!;
+    }
+
+    // Returns the random ID that RocksDB gives each database, or null if it cannot be read.
+    private string? ReadIdentity()
+    {
+        try
+        {
+            return File.ReadAllText(Path.Combine(_directory, "IDENTITY"));
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return null;
+        }
     }
 
     private void DestroyOptions()

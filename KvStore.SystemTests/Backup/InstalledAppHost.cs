@@ -1,5 +1,4 @@
 using System.Text.RegularExpressions;
-using KvStore.Storage;
 
 namespace KvStore.SystemTests.Backup;
 
@@ -82,21 +81,6 @@ internal sealed partial class InstalledAppHost(ITestOutputHelper output) : IAsyn
 
         _process?.Dispose();
         _process = null;
-    }
-
-    /// <summary>Moves the data away once the nodes, which outlive the AppHost by seconds, have closed it.</summary>
-    public async Task MoveDataAwayAsync()
-    {
-        foreach (var directory in Directory.GetDirectories(DataDirectory))
-        {
-            await Eventually.WaitForAsync(
-                () => Task.FromResult(Record.Exception(() => NodeStore.Open(directory, nodeId: null).Dispose())),
-                error => error is null,
-                error => $"{error}",
-                $"the node to close {directory}");
-        }
-
-        Directory.Move(DataDirectory, $"{DataDirectory}.old");
     }
 
     public async ValueTask DisposeAsync()

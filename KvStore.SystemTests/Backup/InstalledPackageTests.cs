@@ -34,13 +34,13 @@ public sealed class InstalledPackageTests(AzuriteServer server, ITestOutputHelpe
             "the FLUSHALL to be archived");
         var time = flushes.Json.GetArray("writes").Single().GetProperty("time").GetDateTimeOffset().AddMilliseconds(-1);
         await appHost.StopAsync();
-        await appHost.MoveDataAwayAsync();
+        Directory.Move(appHost.DataDirectory, $"{appHost.DataDirectory}.old"); // The nodes may still be closing.
         var leaderDirectory = Path.Combine(appHost.DataDirectory, "leader");
         (await RunBackupAsync("restore", "--time", $"{time:O}", "--data", leaderDirectory)).AssertSuccess();
 
         using var restored = await appHost.StartAsync(server.ConnectionString);
         Assert.Equal("*2 $6 before $6 during", await restored.ExecuteAsync("LRANGE orders 0 -1"));
-        Assert.Empty(appHost.Log.Find(server.Secret));
+        Assert.Empty(appHost.Log.Find(server.Secret)); // This is the AppHost's own output, without the nodes'.
     }
 
     private Task<CliResult> RunBackupAsync(params string[] arguments) =>

@@ -27,6 +27,7 @@ public sealed class AzureSettingsTests
     [InlineData($"AccountName=shop;AccountKey={Secret};EndpointSuffix=example", Account, false)]
     [InlineData($"BlobEndpoint={Account}/;SharedAccessSignature=sv=2025-11-05&sig={Secret}", Account, false)]
     [InlineData($"{Account}/?sv=2025-11-05&sig={Secret}", Account, false)]
+    [InlineData($"\"AccountName=shop;AccountKey={Secret};EndpointSuffix=example\"", Account, false)]
     [InlineData($"{Account}/backups?sv=2025-11-05&sig={Secret}", Account, false)]
     [InlineData("UseDevelopmentStorage=true", "http://127.0.0.1:10000/devstoreaccount1", false)]
     [InlineData($"{Account}/", Account, true)]

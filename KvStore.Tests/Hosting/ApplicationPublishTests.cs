@@ -259,11 +259,22 @@ public sealed class ApplicationPublishTests : IDisposable
         Assert.False(File.Exists(ComposePath));
     }
 
+    [Fact]
+    public async Task A_manifest_is_refused_by_default_because_azd_would_deploy_it()
+    {
+        var (error, _) = await PublishAsync(builder => builder.AddKvStore("db"), step: "publish-manifest");
+
+        Assert.Matches(@"Container Apps.*KvStore:PublishManifest=true.*\(AKS\)", error?.Message);
+        Assert.Empty(Directory.GetFileSystemEntries(_output.Path));
+    }
+
     // The tools that read a manifest take an image's name literally, so no container can refer to another's build.
     [Fact]
     public async Task The_manifest_comes_with_a_warning_and_refers_to_no_image_by_expression()
     {
-        var (_, log) = await PublishAsync(builder => builder.AddKvStore("db"), step: "publish-manifest");
+        var (_, log) = await PublishAsync(
+            builder => builder.AddKvStore("db").ApplicationBuilder.Configuration["KvStore:PublishManifest"] = "true",
+            step: "publish-manifest");
 
         Assert.Contains("needs a stable host name", log);
         Assert.DoesNotContain("containerImage", File.ReadAllText(Path.Combine(_output.Path, "aspire-manifest.json")));

@@ -11,13 +11,13 @@ public sealed class AzureBackupTests
     private readonly IDistributedApplicationBuilder _builder = CreateBuilder();
 
     [Theory]
-    [InlineData(null, null, "azblob://vault/shop")]
-    [InlineData("other", "staging/shop", "azblob://other/staging/shop")]
-    public async Task By_default_a_cluster_gets_a_folder_in_the_container(string? container, string? prefix, string url)
+    [InlineData(null, "azblob://vault/shop")]
+    [InlineData("staging/shop", "azblob://vault/staging/shop")]
+    public async Task By_default_a_cluster_gets_a_folder_in_the_container(string? prefix, string url)
     {
         var storage = _builder.AddResource(new BlobContainerResource("backups"));
 
-        var cluster = _builder.AddKvStore("shop").WithBackup(storage, container, prefix).Resource;
+        var cluster = _builder.AddKvStore("shop").WithBackup(storage, prefix: prefix).Resource;
 
         var variables = await _builder.GetEnvironmentAsync(cluster.Nodes[^1]);
         Assert.Equal(url, await ResolveAsync("BACKUP_URL"));
@@ -35,6 +35,14 @@ public sealed class AzureBackupTests
         var error = Assert.Throws<ArgumentException>(() => _builder.AddKvStore("shop").WithBackup(storage));
 
         Assert.Contains("'blobs' is not a blob container", error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_container_takes_no_other_name()
+    {
+        var storage = _builder.AddResource(new BlobContainerResource("backups"));
+
+        Assert.Throws<ArgumentException>(() => _builder.AddKvStore("shop").WithBackup(storage, "other"));
     }
 
     [Fact]

@@ -120,6 +120,7 @@ public sealed class DataLocationTests : IDisposable
     {
         var path = Path.Combine(_appHostDirectory.Path, "manifest.json");
         var builder = CreateBuilder("--operation", "publish", "--step", "publish-manifest", "--output-path", path);
+        builder.Configuration["KvStore:PublishManifest"] = "true";
         var cluster = builder.AddKvStore("shop");
         builder.AddContainer("app", "app").WithReference(cluster).WithReference(cluster.AddDatabase("cache"));
 

@@ -61,13 +61,13 @@ public static class KvStoreBackupExtensions
     /// A blob container from <c>AddBlobContainer</c>, or any resource with the connection string of a storage account,
     /// such as one from <c>AddBlobs</c> or <c>AddConnectionString</c>.
     /// </param>
-    /// <param name="container">The name of an existing container. The default is that of a blob container.</param>
+    /// <param name="container">The name of an existing container; null if the resource is one.</param>
     /// <param name="prefix">The folder in the container. The default is the cluster's name.</param>
     /// <remarks>
     /// The nodes serve clients while the storage is down, and archive those writes later. In a test, the backups go to
     /// a temporary directory instead, unless <c>KvStore:Isolated</c> is false.
     /// </remarks>
-    /// <exception cref="ArgumentException">Neither the resource nor the arguments name a container.</exception>
+    /// <exception cref="ArgumentException">Both or neither of the two name a container.</exception>
     [AspireExport("withBlobBackup")]
     public static IResourceBuilder<KvStoreResource> WithBackup(
         this IResourceBuilder<KvStoreResource> cluster,
@@ -75,16 +75,17 @@ public static class KvStoreBackupExtensions
         string? container = null,
         string? prefix = null)
     {
-        var containerName = string.IsNullOrWhiteSpace(container)
-            ? storage.Resource.GetConnectionProperties().LastOrDefault(item => item.Key == "BlobContainerName").Value
-            : ReferenceExpression.Create($"{container}");
-        if (containerName is null)
+        var own = storage.Resource.GetConnectionProperties().LastOrDefault(item => item.Key == "BlobContainerName");
+        if (own.Value is null == string.IsNullOrWhiteSpace(container))
         {
             throw new ArgumentException(
-                $"'{storage.Resource.Name}' is not a blob container, so name one: WithBackup(storage, \"backups\").",
+                own.Value is null
+                    ? $"'{storage.Resource.Name}' is not a blob container, so name one: WithBackup(storage, \"name\")."
+                    : $"'{storage.Resource.Name}' is a blob container, so do not name another.",
                 nameof(container));
         }
 
+        var containerName = own.Value ?? ReferenceExpression.Create($"{container}");
         var url = ReferenceExpression.Create($"azblob://{containerName}/{prefix ?? cluster.Resource.Name}");
         return cluster.WithEnvironment(AzureConnectionSetting, storage).WithEnvironment(UrlSetting, url);
     }

@@ -47,7 +47,7 @@ public static class KvStoreBuilderExtensions
         {
             if (builder.ExecutionContext.IsPublishMode)
             {
-                resource.ThrowIfTargetIsUnsupported(start.Model);
+                resource.ThrowIfTargetIsUnsupported(start.Model, builder.Configuration);
             }
 
             if (resource.IsIsolated)

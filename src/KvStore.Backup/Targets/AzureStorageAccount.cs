@@ -42,6 +42,7 @@ internal sealed class AzureStorageAccount
     /// <exception cref="BackupSettingException">The text is null or invalid.</exception>
     public static AzureStorageAccount Parse(string? text, string container)
     {
+        text = text?.Trim('"', '\''); // The Azure CLI prints it as JSON.
         var fields = ReadFields(text ?? throw Refuse($"set for {AzureBlobSettings.Scheme}, to {Forms}"));
         fields.Remove("ContainerName", out var namedContainer);
         var endpoint = fields.TryGetValue(EndpointField, out var address) ? ReadEndpoint(address, fields) : null;

@@ -29,8 +29,8 @@ internal static class ClusterPublisher
             publish.Services.GetRequiredService<ILoggerFactory>().CreateLogger("KvStore").LogWarning(
                 "Check the target of this deployment. Each KvStore node needs a stable host name, a persistent disk of "
                 + "its own, exactly one instance and a restart policy, or the cluster can lose data. If the target "
-                + "lacks one of them, as Azure Container Apps does when azd deploys a manifest, run KvStore elsewhere, "
-                + "such as on AKS with its Helm chart, and call AddConnectionString in publish mode.");
+                + "lacks one of them, run KvStore elsewhere, such as with its Helm chart, and call "
+                + "AddConnectionString in publish mode.");
         }
 
         return Task.CompletedTask;

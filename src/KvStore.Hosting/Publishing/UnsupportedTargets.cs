@@ -1,5 +1,6 @@
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
+using Microsoft.Extensions.Configuration;
 
 namespace KvStore.Hosting;
 
@@ -9,27 +10,41 @@ namespace KvStore.Hosting;
 /// </summary>
 internal static class UnsupportedTargets
 {
+    private const string ManifestSwitch = "KvStore:PublishManifest";
+
     /// <summary>Makes publishing fail before anything is written if a node would be deployed to such a one.</summary>
     /// <exception cref="DistributedApplicationException">Its message has the reason and the alternative.</exception>
-    internal static void ThrowIfTargetIsUnsupported(this KvStoreResource cluster, DistributedApplicationModel model)
+    internal static void ThrowIfTargetIsUnsupported(
+        this KvStoreResource cluster, DistributedApplicationModel model, IConfiguration configuration)
     {
         // A resource that is not assigned to an environment is deployed to the application's only one.
         var environments = model.Resources.OfType<IComputeEnvironmentResource>().ToList();
-        var targets = cluster.Shards.SelectMany(shard => shard.AllNodes)
-            .Where(node => !node.IsExcludedFromPublish())
-            .SelectMany(node => node.GetComputeEnvironment() is { } assigned ? [assigned] : environments);
+        var nodes = cluster.Shards.SelectMany(shard => shard.AllNodes).Where(node => !node.IsExcludedFromPublish());
+        var targets = nodes.SelectMany(node => node.GetComputeEnvironment() is { } own ? [own] : environments);
         foreach (var target in targets)
         {
             if (FindReason(target.GetType()) is { } reason)
             {
-                throw new DistributedApplicationException(
-                    $"The KvStore cluster '{cluster.Name}' cannot be published to '{target.Name}'. {reason} Install "
-                    + "the Helm chart in deploy/helm/kvstore of the KvStore repository instead. On Azure, install it "
-                    + "on Azure Kubernetes Service (AKS), as docs/how-to/azure.md shows. In publish mode, call "
-                    + $"AddConnectionString(\"{cluster.Name}\") instead of AddKvStore, and set it to the chart's "
-                    + "primary Service.");
+                throw Refuse($"'{target.Name}'", reason);
             }
         }
+
+        if (nodes.Any()
+            && configuration["Pipeline:Step"] == "publish-manifest"
+            && configuration.GetSwitch(ManifestSwitch) != true)
+        {
+            throw Refuse(
+                "a manifest",
+                "azd would deploy it to Azure Container Apps, where it could lose acknowledged writes. For another "
+                + $"tool, which gives each node its own persistent disk and one instance, set {ManifestSwitch}=true.");
+        }
+
+        DistributedApplicationException Refuse(string target, string reason) => new(
+            $"The KvStore cluster '{cluster.Name}' cannot be published to {target}. {reason} Install the Helm chart in "
+            + "deploy/helm/kvstore of the KvStore repository instead. On Azure, install it on Azure Kubernetes Service "
+            + "(AKS), as docs/how-to/azure.md shows. In publish mode, call "
+            + $"AddConnectionString(\"{cluster.Name}\") instead of AddKvStore, and set it to the chart's "
+            + "primary Service.");
     }
 
     // The types are matched by name to avoid dependencies on their packages.

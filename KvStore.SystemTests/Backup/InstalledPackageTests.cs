@@ -29,7 +29,7 @@ public sealed class InstalledPackageTests(AzuriteServer server, ITestOutputHelpe
 
         var flushes = await Eventually.WaitForAsync(
             () => RunBackupAsync("log", "--flushes", "--json"),
-            result => result.ExitCode == 0 && result.Json.GetArray("writes").Any(),
+            result => result.ExitCode == 0 && result.Json.GetArray("writes").Count > 0,
             result => $"{result}",
             "the FLUSHALL to be archived");
         var time = flushes.Json.GetArray("writes").Single().GetProperty("time").GetDateTimeOffset().AddMilliseconds(-1);

@@ -67,7 +67,7 @@ public sealed class AzureSettingsTests
         var settings = new SettingsReader(variables.GetValueOrDefault);
 
         Assert.Null(BackupOptions.Read(settings));
-        var tool = (await KvStoreCli.RunAsync(["backup", "list"], variables)).AssertExitCode(2);
+        var tool = (await KvStoreCli.RunAsync(["backup", "list"], variables, TestRun.Token)).AssertExitCode(2);
 
         Assert.All([Assert.Single(settings.Errors), tool.Error], message =>
         {

@@ -51,7 +51,7 @@ public sealed class PublishTests
     {
         using var output = new TemporaryFolder();
 
-        (await RunAsync("publish-manifest", output.Path)).EnsureSuccess();
+        (await RunAsync("publish-manifest", output.Path, "--KvStore:PublishManifest=true")).EnsureSuccess();
 
         Assert.Contains("write-quorum", File.ReadAllText(Path.Combine(output.Path, "aspire-manifest.json")));
     }

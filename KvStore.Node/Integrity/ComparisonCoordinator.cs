@@ -76,7 +76,8 @@ internal sealed partial class ComparisonCoordinator(
             FinishRound(round);
         }
 
-        if (Known.IntervalStartMs == 0 && options.ScrubInterval > TimeSpan.Zero)
+        // A first leader that never committed anything may have had a clock that was far ahead of this one's.
+        if ((Known.IntervalStartMs == 0 || Known.ScheduledAtMs > clock.NowMs) && options.ScrubInterval > TimeSpan.Zero)
         {
             Publish(Known with { ScheduledAtMs = clock.NowMs });
         }

@@ -426,7 +426,10 @@ internal static class Simulation
             var elementCount = keyRows
                 .Where(row => row.Type != DataType.String)
                 .Sum(row => CollectionMetadata.Parser.ParseFrom(row.Value.Span).Count * GetRowsPerElement(row.Type));
-            if (elementCount != elementRows.Count(row => !ElementRow.IsIndexKey(row.Key.Span)))
+
+            // A field's TTL has a row too. One that was dumped before a step of the wall clocks can last for hours.
+            var expiryCount = elementRows.Count(row => row.ExpiresAtMs > 0);
+            if (elementCount + expiryCount != elementRows.Count(row => !ElementRow.IsIndexKey(row.Key.Span)))
             {
                 return $"the metadata on {machine.Name} counts {elementCount} elements, but it has {elements}";
             }

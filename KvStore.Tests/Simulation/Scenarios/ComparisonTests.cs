@@ -29,6 +29,10 @@ public sealed class ComparisonTests
     }
 
     [Fact]
+    public void A_pass_runs_although_the_first_leader_has_scheduled_it_by_a_clock_that_was_hours_ahead() =>
+        Assert.Null(Simulation.Run(SimulationPlan.Create(830_004_948)).Failure);
+
+    [Fact]
     public void Without_a_majority_nothing_is_deleted_and_the_alarm_lasts_until_a_later_pass_agrees()
     {
         var cluster = new Scenario();

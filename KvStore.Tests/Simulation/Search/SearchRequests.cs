@@ -51,7 +51,7 @@ internal sealed class SearchRequests(Random random, int[] databases)
 
     private string PickKey() => $"{random.Pick("a:", "a:", "b:", "c:")}{random.Next(KeysPerPrefix)}";
 
-    // All are short, because a run converges only once no field has a TTL.
+    // All are short, so that they expire within a run.
     private string PickTtlMs() => random.Pick("1", "50", "400", "2000", "8000");
 
     private string[] PickFields() => [.. Fields.Where(_ => random.OneIn(2)).DefaultIfEmpty("n")];

@@ -52,6 +52,10 @@ public sealed class SearchSimulationTests
     }
 
     [Fact]
+    public void A_run_converges_with_a_restored_field_whose_TTL_has_outlasted_a_step_of_the_wall_clocks() =>
+        Assert.Null(Simulation.Run(SimulationPlan.Create(830_004_623)).Failure);
+
+    [Fact]
     public void A_seed_with_search_always_produces_the_same_trace()
     {
         var plan = Plans.First();

@@ -120,7 +120,7 @@ public sealed class ClusterPageTests : BrowserTest
 
         await Expect(page.Locator(".leader-status")).ToHaveTextAsync("The cluster has no leader.");
         await Expect(GetButton(page, "Isolate the leader for 20 s")).ToBeDisabledAsync();
-        await Expect(page.GetByText("Nobody leads, so there is no leader to isolate.")).ToBeVisibleAsync();
+        await Expect(page.GetByText("There is no working leader to isolate.")).ToBeVisibleAsync();
         await AssertUsableAsync(page);
     }
 

@@ -7,7 +7,6 @@ using Microsoft.AspNetCore.Routing;
 using Microsoft.Extensions.Configuration.Memory;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
-using Microsoft.Extensions.Http.Resilience;
 using Microsoft.Extensions.Options;
 using OpenTelemetry;
 using OpenTelemetry.Metrics;
@@ -48,7 +47,7 @@ public static class ServiceExtensions
         new("Logging:LogLevel:Polly", "Warning"),
     ];
 
-    /// <summary>Adds console logging, OpenTelemetry, health checks, service discovery and HTTP resilience.</summary>
+    /// <summary>Adds console logging, OpenTelemetry, health checks and service discovery.</summary>
     /// <exception cref="OptionsValidationException">
     /// One or more telemetry settings are invalid. The message lists all of them.
     /// </exception>
@@ -61,14 +60,7 @@ public static class ServiceExtensions
         builder.Services.AddSingleton<TaskWatcher>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<TaskWatcher>());
         builder.Services.AddServiceDiscovery();
-        builder.Services.ConfigureHttpClientDefaults(http =>
-        {
-            // A failed POST may have taken effect, so only the caller can decide to retry it.
-            // Each host has its own circuit breaker, so that one dead peer does not block requests to the others.
-            http.AddStandardResilienceHandler(options => options.Retry.DisableForUnsafeHttpMethods())
-                .SelectPipelineByAuthority();
-            http.AddServiceDiscovery();
-        });
+        builder.Services.ConfigureHttpClientDefaults(http => http.AddServiceDiscovery());
     }
 
     /// <summary>
@@ -85,17 +77,6 @@ public static class ServiceExtensions
         {
             app.MapHealthChecks("/health").AsProbeEndpoint();
         }
-    }
-
-    /// <summary>
-    /// Removes the default resilience handlers from a named client whose caller manages its own retries and timeouts.
-    /// </summary>
-    public static IHttpClientBuilder WithoutResilience(this IHttpClientBuilder client)
-    {
-        // This experimental API is the only way to opt out of a handler added by ConfigureHttpClientDefaults.
-#pragma warning disable EXTEXP0001
-        return client.RemoveAllResilienceHandlers();
-#pragma warning restore EXTEXP0001
     }
 
     // Metrics are always collected, because Prometheus can scrape them. Traces and logs need an OTLP endpoint.
@@ -138,10 +119,10 @@ public static class ServiceExtensions
             .UseOtlpExporter();
         builder.Services.AddHostedService<FinalTelemetryExport>();
 
-        // The exporters have their own retries. Logging their requests would export those logs, in an endless loop.
+        // Logging the exporters' requests would export those logs, in an endless loop.
         foreach (var clientName in OtlpClientNames)
         {
-            builder.Services.AddHttpClient(clientName).WithoutResilience().RemoveAllLoggers();
+            builder.Services.AddHttpClient(clientName).RemoveAllLoggers();
         }
     }
 

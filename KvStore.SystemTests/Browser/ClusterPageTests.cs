@@ -93,6 +93,22 @@ public sealed class ClusterPageTests : BrowserTest
     }
 
     [Fact]
+    public async Task Sliders_that_move_at_the_same_time_both_take_effect()
+    {
+        var page = await OpenPageAsync();
+
+        await page.EvaluateAsync("""
+            const [, minimum, maximum] = document.querySelectorAll('input[type=range]');
+            for (const [slider, value] of [[maximum, 40], [minimum, 10]]) {
+                slider.value = value;
+                slider.dispatchEvent(new Event('change', { bubbles: true }));
+            }
+            """);
+
+        await Web.WaitForViewAsync("both bounds", view => view.Leader?.Writes is { MinDelayMs: 10, MaxDelayMs: 40 });
+    }
+
+    [Fact]
     public async Task A_refused_write_has_no_timeline()
     {
         var page = await OpenPageAsync(PhoneWidth);

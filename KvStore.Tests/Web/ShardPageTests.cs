@@ -21,6 +21,7 @@ public sealed class ShardPageTests
 
         var page = await WaitForAsync("/", "follower2 (unreachable)");
         Assert.DoesNotContain("aria-label=\"follower2\"", page);
+        await WaitForAsync("/?shard=gone", "This page knows no shard named");
 
         Task<string> WaitForAsync(string path, string text) => Eventually.WaitForAsync(
             () => client.GetStringAsync(path), html => html.Contains(text), html => html, $"{text} in {path}");

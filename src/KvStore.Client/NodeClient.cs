@@ -8,10 +8,12 @@ using System.Text.Json;
 namespace KvStore.Client;
 
 /// <summary>
-/// The client of the nodes' HTTP API. Each method sends one request to the node at the given address, without retries,
-/// and throws <see cref="NodeException"/> unless it succeeds. This class is thread-safe.
+/// The client of the nodes' HTTP API. Each method sends one request to the node at the given address, and throws
+/// <see cref="NodeException"/> unless it succeeds. This class is thread-safe.
 /// </summary>
-/// <param name="http">Sends the requests; see <see cref="CreateHandler"/>. The caller disposes it.</param>
+/// <param name="http">
+/// Sends the requests; see <see cref="CreateHandler"/> and <see cref="Retries"/>. The caller disposes it.
+/// </param>
 public sealed class NodeClient(HttpMessageInvoker http)
 {
     private const int DownloadPieceBytes = 16 << 10;

@@ -157,9 +157,8 @@ internal static partial class WebApp
 
     private static void AddNodeClient(IServiceCollection services, WebOptions options)
     {
-        // The factory adds service discovery. There are no retries, so that the page reports a failure at once.
+        // The factory adds service discovery.
         services.AddHttpClient(nameof(NodeClient))
-            .WithoutResilience()
             .RemoveAllLoggers()
             .SetHandlerLifetime(Timeout.InfiniteTimeSpan)
             .ConfigurePrimaryHttpMessageHandler(() =>
@@ -168,7 +167,8 @@ internal static partial class WebApp
                 handler.PooledConnectionLifetime = TimeSpan.FromMinutes(2); // A host name can get another address.
                 handler.MaxResponseDrainSize = 0; // A watch that is abandoned must free its slot on the node.
                 return handler;
-            });
+            })
+            .AddResilienceHandler("reads", Retries.AddReadRetries);
         services.AddSingleton(provider =>
             new NodeClient(provider.GetRequiredService<IHttpClientFactory>().CreateClient(nameof(NodeClient)))
             {

@@ -32,20 +32,14 @@ internal sealed class RegionDrill(IAnsiConsole console, BenchSettings settings)
         Hosts.Run($"kill -{signal} {string.Join(' ', processes.Select(process => process.Id))}");
 
     // Recovery is refused until the survivor has missed the voters for long enough.
-    private static async Task<RecoveryPlan> PlanAsync(RecoveryClient recovery, CancellationToken cancellationToken)
+    private static Task<RecoveryPlan> PlanAsync(RecoveryClient recovery, CancellationToken cancellationToken)
     {
-        for (var waited = Stopwatch.StartNew(); ; await Task.Delay(PollInterval, cancellationToken))
-        {
-            try
-            {
-                var survivors = await recovery.FindSurvivorsAsync(cancellationToken);
-                return RecoveryPlan.Create(survivors, sourceId: null, Guid.NewGuid());
-            }
-            catch (NodeException) when (waited.Elapsed < ReplyTimeout)
-            {
-                // Ask again.
-            }
-        }
+        var waited = Stopwatch.StartNew();
+        return Retries.RepeatAsync(
+            AttemptAsync, _ => waited.Elapsed < ReplyTimeout, PollInterval, onWaiting: _ => { }, cancellationToken);
+
+        async Task<RecoveryPlan> AttemptAsync() =>
+            RecoveryPlan.Create(await recovery.FindSurvivorsAsync(cancellationToken), sourceId: null, Guid.NewGuid());
     }
 
     // Checks that the list holds the first writes, each once and in order.

@@ -449,7 +449,7 @@ internal sealed class SubmittedCommand : PendingCommand, IPendingReply, IRelayed
         server.Metrics.RecordWrite(result.Outcome, duration, success?.Lag ?? default);
         if (_span is not null)
         {
-            CommandSpan.SetReply(_span, result is WriteResult.Success or WriteResult.Unchanged ? _reply : Reply.Ok);
+            CommandSpan.SetReply(_span, CreateReply(result));
             _span.SetWriteOutcome(result);
             _span.Dispose();
         }

@@ -237,6 +237,18 @@ public sealed class WriteTraceTests : IAsyncLifetime
         Assert.Equal("WRONGTYPE", span.Attributes["db.response.status_code"]);
     }
 
+    [Fact]
+    public async Task A_Redis_write_that_a_follower_refuses_is_a_failed_span()
+    {
+        await using var cluster = await StartClusterAsync(size: 3, settings: []);
+        using var redis = await cluster.Followers[0].ConnectRedisAsync();
+
+        var replies = await redis.ExecutePipelineAsync($"TRACEPARENT {CreateTraceParent()}", "SET k v");
+
+        var span = await WaitForSpanAsync("SET");
+        Assert.StartsWith($"-{span.Attributes["error.type"]} ", replies[1], StringComparison.Ordinal);
+    }
+
     private string CreateTraceParent() => $"00-{_traceId}-{ActivitySpanId.CreateRandom()}-01";
 
     private async Task<ReceivedSpan> WaitForSpanAsync(string name)

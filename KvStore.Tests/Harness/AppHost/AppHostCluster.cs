@@ -48,6 +48,9 @@ public sealed class AppHostCluster : Cluster<NodeEndpoint>, IAsyncDisposable
         await _app.GetConnectionStringAsync(ResourceName)
         ?? throw new InvalidOperationException("The AppHost has no connection string.");
 
+    /// <summary>Returns the link that logs in to the Aspire dashboard, if the run has one.</summary>
+    public Task<Uri> GetDashboardUrlAsync() => _app.GetDashboardUrlAsync(TestRun.Token);
+
     /// <summary>Executes a dashboard command on a node or on the cluster, and asserts that it succeeds.</summary>
     public async Task<ExecuteCommandResult> ExecuteAsync(
         string resource, string command, params (string Name, object Value)[] arguments)
@@ -122,17 +125,24 @@ public sealed class AppHostCluster : Cluster<NodeEndpoint>, IAsyncDisposable
     /// <param name="arguments">Further command-line arguments of the AppHost.</param>
     /// <param name="otlpEndpoint">Where every program exports its telemetry with gRPC; null for nowhere.</param>
     /// <param name="hasApplication">Whether to add such an application, which holds up the AppHost's own start.</param>
+    /// <param name="hasDashboard">Whether to run the Aspire dashboard too.</param>
     internal static async Task<AppHostCluster> StartAsync(
-        string dataPath, ClusterLog log, string[] arguments, string? otlpEndpoint = null, bool hasApplication = false)
+        string dataPath,
+        ClusterLog log,
+        string[] arguments,
+        string? otlpEndpoint = null,
+        bool hasApplication = false,
+        bool hasDashboard = false)
     {
         var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(
-        [
-            "--KvStore:Isolated=false",
-            $"--Data:Path={dataPath}",
-            $"--Parameters:cluster-secret={ClusterSecret}",
-            "--Parameters:max-delay-ms=0",
-            .. arguments,
-        ]);
+            new DistributedApplicationTestingBuilderOptions { EnableDashboard = hasDashboard },
+            [
+                "--KvStore:Isolated=false",
+                $"--Data:Path={dataPath}",
+                $"--Parameters:cluster-secret={ClusterSecret}",
+                "--Parameters:max-delay-ms=0",
+                .. arguments,
+            ]);
         builder.Services.AddLogging(logging =>
             logging.AddProvider(log).AddFilter<ClusterLog>((_, level) => level >= LogLevel.Information));
         if (otlpEndpoint is not null)

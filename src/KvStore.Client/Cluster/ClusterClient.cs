@@ -1,4 +1,5 @@
 using System.Net;
+using Polly;
 
 namespace KvStore.Client;
 
@@ -101,24 +102,23 @@ public sealed class ClusterClient(NodeClient nodes, IReadOnlyList<Uri> seeds)
     public async Task<T> FollowLeaderAsync<T>(
         Func<NodeResponse, Task<T>> send, TimeSpan leaderTimeout, CancellationToken cancellationToken)
     {
-        const int MaxAttempts = 3;
         var leader = await TryWaitForLeaderAsync() ?? throw new TimeoutException(WaitReason);
-        for (var attempt = 1; ; attempt++)
+        var pipeline = new ResiliencePipelineBuilder().AddRetry(new()
         {
-            try
-            {
-                return await send(leader);
-            }
-            catch (NodeException e)
-                when (attempt < MaxAttempts && (e.IsTransient || e.StatusCode == HttpStatusCode.NotFound))
-            {
-                if (await TryWaitForLeaderAsync() is not { } next || next.Info.Term == leader.Info.Term)
-                {
-                    throw;
-                }
+            MaxRetryAttempts = 2,
+            Delay = TimeSpan.Zero,
+            ShouldHandle = async attempt =>
+                attempt.Outcome.Exception is NodeException e
+                && (e.IsTransient || e.StatusCode == HttpStatusCode.NotFound)
+                && await TryFindSuccessorAsync(),
+        });
+        return await pipeline.Build().ExecuteAsync(async _ => await send(leader), cancellationToken);
 
-                leader = next;
-            }
+        async Task<bool> TryFindSuccessorAsync()
+        {
+            var failedTerm = leader.Info.Term;
+            leader = await TryWaitForLeaderAsync() ?? leader;
+            return leader.Info.Term != failedTerm;
         }
 
         async Task<NodeResponse?> TryWaitForLeaderAsync()
@@ -139,15 +139,7 @@ public sealed class ClusterClient(NodeClient nodes, IReadOnlyList<Uri> seeds)
     /// <summary>Returns the members as the leader knows them, or else as another node does. It does not wait.</summary>
     public async Task<MembersInfo> GetMembersAsync(CancellationToken cancellationToken)
     {
-        NodeResponse? node;
-        int knownAddresses;
-        do
-        {
-            knownAddresses = _addresses.Count;
-            node = await FindNodeAsync(cancellationToken);
-        }
-        while (node?.IsLeader != true && _addresses.Count > knownAddresses);
-
+        var node = await SearchAsync(node => node.IsLeader, cancellationToken);
         var address = node?.Address ?? throw new NodeException("No node responds.");
         return await nodes.GetMembersAsync(address, cancellationToken);
     }
@@ -246,32 +238,21 @@ public sealed class ClusterClient(NodeClient nodes, IReadOnlyList<Uri> seeds)
 
     // Sends to the leader or, if that is out of reach, to a follower that forwards the request to it. A transient
     // exception from the function is the reason to wait and to call it again.
-    private async Task<T> SendAsync<T>(Func<NodeResponse, Task<T>> send, CancellationToken cancellationToken)
+    private Task<T> SendAsync<T>(Func<NodeResponse, Task<T>> send, CancellationToken cancellationToken)
     {
-        while (true)
+        return Retries.RepeatAsync(AttemptAsync, ShouldRepeat, RetryInterval, ReportWait, cancellationToken);
+
+        bool ShouldRepeat(NodeException failure) => failure.IsTransient && (_hasResponse || WaitsForStartup);
+
+        async Task<T> AttemptAsync() => await SearchAsync(node => node.LeaderId is not null, cancellationToken) switch
         {
-            var knownAddresses = _addresses.Count;
-            var node = await FindNodeAsync(cancellationToken);
-            if (node?.LeaderId is not null)
-            {
-                try
-                {
-                    return await send(node);
-                }
-                catch (NodeException e) when (e.IsTransient)
-                {
-                    await WaitAsync(e.Message, cancellationToken);
-                }
-            }
-            else if (_addresses.Count == knownAddresses)
-            {
-                var reason = node is null ? "No node responds." : node.Info.Problem ?? "The cluster has no leader.";
-                await WaitAsync(reason, cancellationToken);
-            }
-        }
+            null => throw new NodeException("No node responds."),
+            { LeaderId: null } node => throw new NodeException(node.Info.Problem ?? "The cluster has no leader."),
+            var node => await send(node),
+        };
     }
 
-    private Task WaitAsync(string reason, CancellationToken cancellationToken)
+    private void ReportWait(string reason)
     {
         WaitReason = reason;
         if (reason != _reportedReason && (_reportedAt is not { } at || Stopwatch.GetElapsedTime(at) >= ReportInterval))
@@ -280,8 +261,21 @@ public sealed class ClusterClient(NodeClient nodes, IReadOnlyList<Uri> seeds)
             _reportedAt = Stopwatch.GetTimestamp();
             OnWaiting?.Invoke(reason);
         }
+    }
 
-        return Task.Delay(RetryInterval, cancellationToken);
+    // Follows the addresses that the nodes advertise, until the best-informed node will do or none is left to ask.
+    private async Task<NodeResponse?> SearchAsync(Predicate<NodeResponse> willDo, CancellationToken cancellationToken)
+    {
+        NodeResponse? node;
+        int knownAddresses;
+        do
+        {
+            knownAddresses = _addresses.Count;
+            node = await FindNodeAsync(cancellationToken);
+        }
+        while ((node is null || !willDo(node)) && _addresses.Count > knownAddresses);
+
+        return node;
     }
 
     // Asks all known addresses at once, and learns more from the responses. Returns the best-informed node.

@@ -111,19 +111,15 @@ public sealed class ShardRebalancer(
 
     private static NodeException Refuse(string message) => new(message) { StatusCode = HttpStatusCode.Conflict };
 
-    private async Task<T> RetryAsync<T>(Func<Task<T>> step, double progress, CancellationToken cancellationToken)
+    private Task<T> RetryAsync<T>(Func<Task<T>> step, double progress, CancellationToken cancellationToken)
     {
-        for (var waited = Stopwatch.StartNew(); ; await Task.Delay(PollInterval, cancellationToken))
-        {
-            try
-            {
-                return await step();
-            }
-            catch (NodeException e) when (e.IsTransient && waited.Elapsed < OutageTimeout)
-            {
-                OnProgress($"Waiting: {e.Message}", progress);
-            }
-        }
+        var waited = Stopwatch.StartNew();
+        return Retries.RepeatAsync(
+            step,
+            failure => failure.IsTransient && waited.Elapsed < OutageTimeout,
+            PollInterval,
+            reason => OnProgress($"Waiting: {reason}", progress),
+            cancellationToken);
     }
 
     private async Task<List<ShardInfo>> PollAsync(bool isPlanning, CancellationToken cancellationToken)

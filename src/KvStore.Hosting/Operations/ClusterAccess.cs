@@ -7,7 +7,8 @@ namespace KvStore.Hosting;
 /// <summary>Connects the clients of KvStore.Client to the endpoints and the secret that Aspire has allocated.</summary>
 internal static class ClusterAccess
 {
-    private static readonly HttpMessageInvoker Http = new(NodeClient.CreateHandler(certificates: null));
+    private static readonly HttpMessageInvoker Http =
+        new(NodeClient.CreateHandler(certificates: null).WithReadRetries());
 
     // Tracing is off, or the dashboard would list a trace for every health check.
     private static readonly NodeClient StatusClient = new(Http) { SuppressesTracing = true };

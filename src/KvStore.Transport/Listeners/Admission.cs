@@ -338,6 +338,6 @@ public sealed class Admission
             _loggedAt = Time.GetTimestamp();
         }
 
-        _logger.UnauthenticatedClientDropped(ticket.Connection.RemoteEndPoint, reason, dropCount);
+        _logger.UnauthenticatedClientDropped($"{ticket.Connection.RemoteEndPoint}", reason, dropCount);
     }
 }

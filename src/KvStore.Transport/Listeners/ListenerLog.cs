@@ -36,5 +36,5 @@ public static partial class ListenerLog
         "Closed the connection of {Client} before it authenticated, because {Reason}. That makes {Count} since the "
             + "start; this is logged at most once a minute")]
     internal static partial void UnauthenticatedClientDropped(
-        this ILogger logger, EndPoint? client, string reason, long count);
+        this ILogger logger, string client, string reason, long count);
 }

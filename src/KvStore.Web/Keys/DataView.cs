@@ -49,6 +49,11 @@ public sealed record DataView(
             ? null
             : await new ShardClient(nodes).GetShardsAsync(
                 FindSource(cluster).Address, query.Key ?? query.Prefix, cancellationToken);
+        if (query.Shard is not null && shards?.Shards.Any(shard => shard.Name == query.Shard) != true)
+        {
+            throw new NodeException($"There is no shard named {query.Shard}.");
+        }
+
         var source = FindSource(await GetShardAsync(query.Shard));
         var client = new DataClient(nodes, query.Database);
         list = (list ?? await ListAsync(client, source, query, cancellationToken)) with { Shards = shards };

@@ -183,20 +183,15 @@ internal sealed class ShardChangeCommand : ClusterCommand
     }
 
     // The shard has usually just been started.
-    private async Task<ShardInfo> WaitForShardAsync(ShardClient client, Uri url, CancellationToken cancellationToken)
+    private Task<ShardInfo> WaitForShardAsync(ShardClient client, Uri url, CancellationToken cancellationToken)
     {
-        for (var waited = Stopwatch.StartNew(); ; await Task.Delay(StartupPollInterval, cancellationToken))
-        {
-            try
-            {
-                return await client.GetShardAsync(url, cancellationToken);
-            }
-            catch (NodeException e)
-                when (MayBeStarting(e) && waited.Elapsed < StartupTimeout && !Parsed.GetValue(_dryRun))
-            {
-                Report($"Waiting: {e.Message}", progress: 0);
-            }
-        }
+        var waited = Stopwatch.StartNew();
+        return Retries.RepeatAsync(
+            () => client.GetShardAsync(url, cancellationToken),
+            failure => MayBeStarting(failure) && waited.Elapsed < StartupTimeout && !Parsed.GetValue(_dryRun),
+            StartupPollInterval,
+            reason => Report($"Waiting: {reason}", progress: 0),
+            cancellationToken);
     }
 
     private Argument<string[]> AddList(string name, string description)

@@ -85,7 +85,7 @@ internal sealed class CliContext(Func<string, string?> environment, TextWriter o
 
     /// <summary>Returns the connections to the nodes, which last as long as the run.</summary>
     /// <inheritdoc cref="GetCertificates" path="/exception"/>
-    public HttpMessageInvoker GetHttp() => _http ??= new(NodeClient.CreateHandler(GetCertificates()));
+    public HttpMessageInvoker GetHttp() => _http ??= new(NodeClient.CreateHandler(GetCertificates()).WithReadRetries());
 
     /// <inheritdoc cref="SettingsReaderExtensions.GetAdminCredentials"/>
     /// <exception cref="SettingsException">The secret is invalid, or its file is unreadable.</exception>

@@ -1,7 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
-/// <summary>Prepares the cluster for a debugger, as described in docs/tutorials/debug-a-write.md.</summary>
+/// <summary>Prepares the cluster for a debugger, as described in tools/KvStore.DebugNode/README.md.</summary>
 internal static class DebugProfile
 {
     /// <summary>

@@ -4,7 +4,7 @@ using static KvStore.Node.Execution.ExecutionMode;
 namespace KvStore.Node.Execution;
 
 /// <summary>
-/// Decides where a command runs, and how often. docs/architecture.md shows the same rules as a table.
+/// Decides where a command runs, and how often. The README of this folder shows the same rules as a table.
 /// </summary>
 internal static class ExecutionPolicy
 {

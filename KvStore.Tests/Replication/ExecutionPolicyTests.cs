@@ -5,7 +5,7 @@ using static KvStore.Storage.Interruption;
 
 namespace KvStore.Tests.Replication;
 
-/// <summary>The table in docs/architecture.md, which says where a command runs and how often.</summary>
+/// <summary>The table in KvStore.Node/Execution/README.md, which says where a command runs and how often.</summary>
 public sealed class ExecutionPolicyTests
 {
     [Theory]

@@ -1,5 +1,5 @@
 // A node or a proxy for the debugger: the same code, but unoptimized, and on a clock that stops at breakpoints.
-// See docs/tutorials/debug-a-write.md.
+// See README.md.
 
 using KvStore.DebugNode;
 

@@ -5,7 +5,7 @@ namespace KvStore.Storage;
 
 /// <summary>
 /// Adapts RocksDB's options to the size of the data and to the load. A small database keeps the options with which it
-/// was opened, except for the size of its block cache. docs/architecture.md gives the reasons. Thread-safe.
+/// was opened, except for the size of its block cache. The project's README gives the reasons. Thread-safe.
 /// </summary>
 internal sealed class LargeDataTuner : IDisposable
 {

@@ -15,7 +15,7 @@ namespace KvStore.Raft;
 /// </list>
 /// Input between the last two, or a call that would break a guarantee, throws
 /// <see cref="InvariantViolationException"/>.
-/// Comments in this project cite the numbered rules of docs/replication.md and docs/replication-policies.md.
+/// Comments in this project cite the numbered rules of docs/replication.md.
 /// </remarks>
 public sealed class RaftNode
 {

@@ -6,7 +6,7 @@ using KvStore.Storage;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// On the leader, keeps databases within their limits (Rule 24 in docs/replication-policies.md). It submits commands
+/// On the leader, keeps databases within their limits (Rule 24 in docs/replication.md). It submits commands
 /// that delete keys, while <see cref="WriteAdmission"/> holds back the writes that outrun them. Used only on the loop.
 /// </summary>
 /// <remarks>

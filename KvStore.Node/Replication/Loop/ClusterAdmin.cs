@@ -54,7 +54,7 @@ internal sealed class ClusterAdmin(ReplicationLoop loop, NodeStatus status, Comm
 
         return $"{to} is now the preferred leader, but could not take over yet. "
             + "It will once it has caught up, and its disk, its free space and its links have been about as good as "
-            + "the other nodes' for a while. See \"Who leads\" in docs/replication-policies.md.";
+            + "the other nodes' for a while. See \"Who leads\" in docs/replication.md.";
     }
 
     /// <summary>Prepares a shutdown. A leader transfers leadership to a follower and waits for the transfer.</summary>

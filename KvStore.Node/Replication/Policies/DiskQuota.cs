@@ -6,7 +6,7 @@ using KvStore.Storage;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// The quota (Rule 19 in docs/replication-policies.md). On every node, it turns measurements of the disk into the
+/// The quota (Rule 19 in docs/replication.md). On every node, it turns measurements of the disk into the
 /// headroom that Raft reports to the leader. On the leader, it decides whether a write may grow the data. Used only on
 /// the replication loop, except where documented.
 /// </summary>

@@ -4,7 +4,7 @@ namespace KvStore.Tests.Model;
 
 /// <summary>
 /// The steps of the <see cref="HandoverModel"/> in which shards are wiped or restored, and an old one returns
-/// (docs/partitioning.md, "Lost and restored shards"). Shard A starts alone, and B is added to it.
+/// (KvStore.Node/Sharding/README.md, "Lost and restored shards"). Shard A starts alone, and B is added to it.
 /// </summary>
 internal sealed class HandoverDisasters(int maxDisasters, HandoverBug bug)
 {

@@ -22,7 +22,7 @@ public enum HandoverBug
     ServesEmptySlot,
 }
 
-/// <summary>Explores every order of events in the moves of one slot (docs/partitioning.md, "Moving slots").</summary>
+/// <summary>Explores every order of events in the moves of one slot (KvStore.Node/Sharding/README.md).</summary>
 /// <remarks>
 /// A shard is its committed state, because the model of replication covers the rest. Each step reads only that state
 /// and a message, so a leader can crash between any two. The last offer, pull and response stay in the network, where

@@ -5,7 +5,7 @@ namespace KvStore.Node.Sharding;
 /// <summary>Finds out which slots a shard owns when it is new or restored, or when another has been lost.</summary>
 /// <remarks>
 /// First, all members must record the same incarnations, which cuts the replaced ones off from every move. Only then
-/// does each act on the <see cref="SlotClaims"/>. See "Lost and restored shards" in docs/partitioning.md.
+/// does each act on the <see cref="SlotClaims"/>. See "Lost and restored shards" in Sharding/README.md.
 /// </remarks>
 internal sealed class MapConfirmation(MoveContext context)
 {

@@ -5,7 +5,7 @@ namespace KvStore.Node.Sharding;
 
 /// <summary>
 /// Whenever this node leads, does what the committed slot map leaves to be done. All progress is in that map, so a move
-/// survives the loss of either leader, and needs no tool. See "Moving slots" in docs/partitioning.md. Thread-safe.
+/// survives the loss of either leader, and needs no tool. See "Moving slots" in Sharding/README.md. Thread-safe.
 /// </summary>
 internal sealed class SlotMover(MoveContext context)
 {

@@ -2,7 +2,7 @@ namespace KvStore.Storage;
 
 /// <summary>
 /// Tells the generations of a cluster and the incarnations of a shard apart. These are pure functions of slot maps. See
-/// "Lost and restored shards" in docs/partitioning.md.
+/// "Lost and restored shards" in KvStore.Node/Sharding/README.md.
 /// </summary>
 public static class ShardIdentity
 {

@@ -1,6 +1,6 @@
 namespace KvStore.Storage;
 
-/// <summary>One shard's record of slots that go from one shard to another. See docs/partitioning.md.</summary>
+/// <summary>One shard's record of slots that move between shards. See KvStore.Node/Sharding/README.md.</summary>
 /// <param name="Id">A random ID, which both shards have.</param>
 /// <param name="Epoch">The <see cref="SlotRange.Epoch"/> that the slots have afterwards.</param>
 public sealed record SlotMove(string Id, string Source, string Target, SlotSet Slots, long Epoch, MovePhase Phase)

@@ -22,6 +22,10 @@ namespace KvStore.Node.Peers;
 /// or empty. For a <see cref="Publication"/>, the kind is its <see cref="PublicationKind"/>, the fields are its
 /// channel, and the payload is its body. For a <see cref="PublicationFragment"/>, the fields are its two integers.
 /// </para>
+/// <para>
+/// Both encodings are needed for a rolling upgrade, because format 10 sends both, and reads only the four frequent
+/// messages as protobuf.
+/// </para>
 /// </remarks>
 internal static class MessageCodec
 {

@@ -31,7 +31,7 @@ public sealed partial class DependencyTests
         ["KvStore.AppHost"] = "Hosting",
         ["tools/KvStore.Cli"] = "Backup Client Raft Rdb Resp Storage",
         ["tools/KvStore.Analysis"] = "Client Node",
-        ["tools/KvStore.Benchmarks"] = "Analysis Client",
+        ["tools/KvStore.Benchmarks"] = "Analysis Cli Client Resp",
     };
 
     // A folder may use only those after it. A subfolder that is not listed counts as a part of its parent. The folders

@@ -6,7 +6,7 @@ namespace KvStore.Tests.Harness;
 
 /// <summary>
 /// A minimal Redis client for tests. It returns each reply as raw RESP with a space in place of every CRLF, for example
-/// <c>*2 $1 a :7</c>.
+/// <c>*2 $1 a :7</c>. It shares no code with the product, so that an error in the encoding cannot cancel itself out.
 /// </summary>
 internal sealed class RedisClient : IDisposable
 {

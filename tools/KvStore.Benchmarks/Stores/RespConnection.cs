@@ -1,16 +1,18 @@
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
+using KvStore.Cli.Import;
+using KvStore.Resp;
 
 namespace KvStore.Benchmarks.Stores;
 
-/// <summary>A blocking Redis client that never retries. It connects whenever it has no connection.</summary>
+/// <summary>A <see cref="RespClient"/> that connects whenever it has no connection. It never retries.</summary>
 /// <param name="tls">Null for a connection without TLS.</param>
 internal sealed class RespConnection(IPEndPoint server, TimeSpan timeout, SslClientAuthenticationOptions? tls = null)
     : IDisposable
 {
-    private TcpClient? _client;
-    private StreamReader? _replies;
+    private TcpClient? _socket;
+    private RespClient? _client;
 
     /// <summary>Sends a command, each of whose characters stands for a byte.</summary>
     /// <returns>The strings of the reply, flattened. Only a bulk string comes without its type's character.</returns>
@@ -20,21 +22,10 @@ internal sealed class RespConnection(IPEndPoint server, TimeSpan timeout, SslCli
     /// <summary>Sends commands like <see cref="Execute"/>, all before the first reply is read.</summary>
     public List<string> ExecutePipeline(IReadOnlyList<IReadOnlyList<string>> commands)
     {
-        var request = new StringBuilder();
-        foreach (var command in commands)
-        {
-            request.Append('*').Append(command.Count).Append("\r\n");
-            foreach (var argument in command)
-            {
-                request.Append('$').Append(argument.Length).Append("\r\n").Append(argument).Append("\r\n");
-            }
-        }
-
         try
         {
-            _replies ??= new StreamReader(Connect(), Encoding.Latin1);
-            _replies.BaseStream.Write(Encoding.Latin1.GetBytes(request.ToString()));
-            return ReadReplies(_replies, commands.Count);
+            _client ??= new RespClient(Connect(), $"{server}");
+            return [.. _client.ExecuteAll([.. commands.Select(Encode)]).SelectMany(Flatten)];
         }
         catch (Exception e) when (e is IOException or SocketException)
         {
@@ -46,47 +37,33 @@ internal sealed class RespConnection(IPEndPoint server, TimeSpan timeout, SslCli
     /// <summary>Closes the connection. The next command opens another.</summary>
     public void Dispose()
     {
-        _replies?.Dispose();
         _client?.Dispose();
-        _replies = null;
+        _socket?.Dispose();
+        _client = null;
     }
 
-    private static List<string> ReadReplies(StreamReader replies, int count)
+    private static ReadOnlyMemory<byte>[] Encode(IReadOnlyList<string> command) =>
+        [.. command.Select(Encoding.Latin1.GetBytes)];
+
+    private static IEnumerable<string> Flatten(Reply reply) => reply.Kind switch
     {
-        List<string> strings = [];
-        for (var remaining = count; remaining > 0; remaining--)
-        {
-            var line = replies.ReadLine() ?? throw new EndOfStreamException();
-            var length = line[0] is '*' or '$' ? int.Parse(line[1..], CultureInfo.InvariantCulture) : -1;
-            if (length < 0)
-            {
-                strings.Add(line);
-            }
-            else if (line[0] == '*')
-            {
-                remaining += length;
-            }
-            else
-            {
-                var text = new char[length + "\r\n".Length];
-                strings.Add(replies.ReadBlock(text) > length ? new(text, 0, length) : throw new EndOfStreamException());
-            }
-        }
-
-        return strings;
-    }
+        ReplyKind.Array => reply.Items!.SelectMany(Flatten),
+        ReplyKind.Bulk => [Encoding.Latin1.GetString(reply.Text.Span)],
+        ReplyKind.Integer => [$":{reply.Number}"],
+        _ => [$"{(char)reply.Kind}{reply.ToText()}"],
+    };
 
     private Stream Connect()
     {
         var timeoutMs = (int)timeout.TotalMilliseconds;
-        _client = new TcpClient { NoDelay = true, ReceiveTimeout = timeoutMs, SendTimeout = timeoutMs };
-        _client.Connect(server);
+        _socket = new TcpClient { NoDelay = true, ReceiveTimeout = timeoutMs, SendTimeout = timeoutMs };
+        _socket.Connect(server);
         if (tls is null)
         {
-            return _client.GetStream();
+            return _socket.GetStream();
         }
 
-        var stream = new SslStream(_client.GetStream());
+        var stream = new SslStream(_socket.GetStream());
         stream.AuthenticateAsClient(tls);
         return stream;
     }

@@ -12,26 +12,33 @@ namespace KvStore.Cli.Import;
 /// A blocking RESP2 client with explicit pipelining. Unlike client libraries, it exposes the raw input stream, which
 /// the replication protocol needs. Not thread-safe.
 /// </summary>
-internal sealed class RespClient : IDisposable
+public sealed class RespClient : IDisposable
 {
     private const int SocketTimeoutMs = 60_000;
 
-    private readonly RedisEndpoint _endpoint;
+    private readonly string _server;
     private readonly Stream _stream;
     private readonly Spool? _spool;
     private readonly ArrayBufferWriter<byte> _pipeline = new();
 
-    /// <summary>Connects and authenticates. The connection starts in database 0.</summary>
+    /// <summary>Takes over a connection that is in database 0.</summary>
+    /// <param name="server">What error messages call the server.</param>
     /// <param name="spoolInput">Whether to buffer incoming data on disk; see <see cref="Spool"/>.</param>
-    /// <exception cref="IOException">The server is unreachable or rejects the client.</exception>
-    public RespClient(RedisEndpoint endpoint, bool spoolInput = false)
+    public RespClient(Stream stream, string server, bool spoolInput = false)
     {
-        _endpoint = endpoint;
-        _stream = Connect(endpoint);
+        _server = server;
+        _stream = stream;
+        _spool = spoolInput ? new Spool(stream) : null;
+        Input = _spool is null ? new RdbReader(stream) : new RdbReader(_spool.ReadAtLeast);
+    }
+
+    /// <summary>Connects and authenticates. The connection starts in database 0.</summary>
+    /// <exception cref="IOException">The server is unreachable or rejects the client.</exception>
+    internal RespClient(RedisEndpoint endpoint, bool spoolInput = false)
+        : this(Connect(endpoint), $"{endpoint}", spoolInput)
+    {
         try
         {
-            _spool = spoolInput ? new Spool(_stream) : null;
-            Input = _spool is null ? new RdbReader(_stream) : new RdbReader(_spool.ReadAtLeast);
             if (endpoint.Credentials is { Length: > 0 } credentials)
             {
                 ExecuteOrThrow(["AUTH", .. credentials]);
@@ -103,7 +110,7 @@ internal sealed class RespClient : IDisposable
         var reply = Execute(arguments);
         if (reply.Kind == ReplyKind.Error)
         {
-            throw new IOException($"{_endpoint} rejected {arguments.First()}: {reply.ToText()}");
+            throw new IOException($"{_server} rejected {arguments.First()}: {reply.ToText()}");
         }
 
         return reply;
@@ -135,7 +142,7 @@ internal sealed class RespClient : IDisposable
             ReplyKind.Bulk or ReplyKind.Array when text == "-1" => Reply.Null,
             ReplyKind.Bulk => ReadBulkString(long.Parse(text, CultureInfo.InvariantCulture)),
             ReplyKind.Array => ReadReplies(int.Parse(text, CultureInfo.InvariantCulture)),
-            _ => throw new IOException($"{_endpoint} does not speak the Redis protocol. Check the port."),
+            _ => throw new IOException($"{_server} does not speak the Redis protocol. Check the port."),
         };
     }
 
@@ -213,7 +220,7 @@ internal sealed class RespClient : IDisposable
         }
         catch (EndOfStreamException e)
         {
-            throw new IOException($"{_endpoint} closed the connection.", e);
+            throw new IOException($"{_server} closed the connection.", e);
         }
     }
 

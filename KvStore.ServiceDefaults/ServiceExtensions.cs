@@ -44,7 +44,9 @@ public static class ServiceExtensions
         // Each service reports a startup failure itself, without the host's stack trace.
         new("Logging:LogLevel:Microsoft.Extensions.Hosting.Internal.Host", "Critical"),
         new("Logging:LogLevel:System.Net.Http", "Warning"),
-        new("Logging:LogLevel:Polly", "Warning"),
+
+        // It would log every attempt of every poll of a node that keeps failing.
+        new("Logging:LogLevel:Polly", "None"),
     ];
 
     /// <summary>Adds console logging, OpenTelemetry, health checks and service discovery.</summary>

@@ -11,18 +11,8 @@ public abstract class BrowserTest : IAsyncLifetime
 {
     protected const int PhoneWidth = 400;
 
-    private const int TimeoutMs = 60_000;
-
-    // These keep Chromium off the network, and let it run as root in a container.
-    private static readonly string[] ChromiumArguments =
-    [
-        "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
-        "--disable-component-update", "--disable-sync",
-    ];
-
     private readonly string _chromiumPath = Prerequisites.Chromium;
-    private IPlaywright _playwright = null!;
-    private IBrowser _browser = null!;
+    private Chromium _browser = null!;
 
     protected TestCluster Cluster { get; } = new()
     {
@@ -42,15 +32,12 @@ public abstract class BrowserTest : IAsyncLifetime
         await Cluster.InitializeAsync();
         Web = await TestWebApp.StartAsync(Cluster, settings: CreateWebSettings());
         await Web.WaitForHealthyClusterAsync();
-        _playwright = await Playwright.CreateAsync();
-        _browser = await _playwright.Chromium.LaunchAsync(
-            new() { ExecutablePath = _chromiumPath, Args = ChromiumArguments });
+        _browser = await Chromium.LaunchAsync(_chromiumPath);
     }
 
     public virtual async ValueTask DisposeAsync()
     {
         await _browser.DisposeAsync();
-        _playwright.Dispose();
         await Web.DisposeAsync();
         await Cluster.DisposeAsync();
         GC.SuppressFinalize(this);
@@ -119,11 +106,7 @@ public abstract class BrowserTest : IAsyncLifetime
     // Logs in, and waits until Blazor has connected and the page responds to input.
     protected async Task<IPage> OpenPageAsync(int width = 1280, ColorScheme colorScheme = ColorScheme.Light)
     {
-        var viewport = new ViewportSize { Width = width, Height = 900 };
-        var context = await _browser.NewContextAsync(new() { ViewportSize = viewport, ColorScheme = colorScheme });
-        var page = await context.NewPageAsync();
-        page.SetDefaultTimeout(TimeoutMs);
-        SetDefaultExpectTimeout(TimeoutMs);
+        var page = await _browser.NewPageAsync(width, colorScheme);
         page.PageError += (_, error) => BrowserErrors.Enqueue(error);
         page.Console += OnConsoleMessage;
         page.Request += (_, request) => OnRequest(request.Url);

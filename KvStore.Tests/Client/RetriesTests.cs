@@ -16,12 +16,10 @@ public sealed class RetriesTests
 
     private int _requestCount;
 
-    [Theory]
-    [InlineData(Reset)]
-    [InlineData(Unavailable)]
-    public async Task A_read_is_repeated_after_a_brief_failure(int failure)
+    [Fact]
+    public async Task A_read_is_repeated_after_a_lost_connection()
     {
-        await using var server = await StartServerAsync(failure, failureCount: 2);
+        await using var server = await StartServerAsync(Reset, failureCount: 2);
         using var http = CreateHttp();
 
         Assert.Equal(Lag, await new NodeClient(http).GetLagAsync(new Uri(server.Address), TestRun.Token));
@@ -29,9 +27,9 @@ public sealed class RetriesTests
     }
 
     [Theory]
-    [InlineData(Unavailable, 3)]
-    [InlineData(StatusCodes.Status404NotFound, 1)]
-    public async Task A_read_that_keeps_failing_reports_the_last_response(int failure, int requestCount)
+    [InlineData(Reset, 3)]
+    [InlineData(Unavailable, 1)]
+    public async Task A_read_gives_up_after_three_lost_connections_or_one_response(int failure, int requestCount)
     {
         await using var server = await StartServerAsync(failure, failureCount: 10);
         using var http = CreateHttp();
@@ -39,7 +37,7 @@ public sealed class RetriesTests
         var error = await Assert.ThrowsAsync<NodeException>(
             () => new NodeClient(http).GetLagAsync(new Uri(server.Address), TestRun.Token));
 
-        Assert.Equal(failure, (int?)error.StatusCode);
+        Assert.Equal(failure, (int?)error.StatusCode ?? Reset);
         Assert.Equal(requestCount, _requestCount);
     }
 
@@ -60,7 +58,7 @@ public sealed class RetriesTests
     [Fact]
     public async Task The_page_repeats_a_read_from_a_node_that_it_finds_by_service_discovery()
     {
-        await using var server = await StartServerAsync(Unavailable, failureCount: 2);
+        await using var server = await StartServerAsync(Reset, failureCount: 2);
         await using var web = await TestWebApp.StartAsync(settings: new() { ["services:n1:http:0"] = server.Address });
 
         Assert.Equal(Lag, await web.NodeClient.GetLagAsync(new Uri("http://n1"), TestRun.Token));
@@ -77,7 +75,7 @@ public sealed class RetriesTests
         {
             if (Interlocked.Increment(ref _requestCount) > failureCount)
             {
-                await context.Response.WriteAsJsonAsync(Lag, ClientJson.Options);
+                await context.Response.WriteAsync("""{"min_delay_ms":1,"max_delay_ms":2}""");
             }
             else if (failure == Reset)
             {

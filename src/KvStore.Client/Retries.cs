@@ -1,31 +1,30 @@
-using System.Net;
 using System.Net.Sockets;
 using Microsoft.Extensions.Http.Resilience;
 using Polly;
 
 namespace KvStore.Client;
 
-/// <summary>What is repeated after a failure: a single read by its HTTP handler, and a whole step by its caller.</summary>
+/// <summary>What is repeated after a failure: a read by its HTTP handler, and a whole step by its caller.</summary>
 public static class Retries
 {
     private const int MaxReadRetries = 2;
 
     private static readonly TimeSpan FirstReadDelay = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>Repeats a <c>GET</c> that has lost its connection or got a 503, twice within about 150 ms.</summary>
+    /// <summary>Repeats a <c>GET</c> that has lost its connection, up to twice.</summary>
     /// <remarks>
-    /// A change may have taken effect, so only its caller can repeat it. A refused connection is reported at once,
-    /// because that a node is down is what the caller wants to know. There is no timeout here, because each method of
-    /// <see cref="NodeClient"/> has its own, and no circuit breaker, which would hide that a node is back.
+    /// A change may have taken effect, so only its caller can repeat it. A refused connection and a 503 are reported at
+    /// once, because they are what the caller wants to know, and a node may have waited long before its 503. There is
+    /// no timeout here, because each method of <see cref="NodeClient"/> has its own, and no circuit breaker, which
+    /// would hide that a node is back.
     /// </remarks>
     public static void AddReadRetries(this ResiliencePipelineBuilder<HttpResponseMessage> pipeline) =>
         pipeline.AddRetry(new HttpRetryStrategyOptions
         {
             MaxRetryAttempts = MaxReadRetries,
             Delay = FirstReadDelay,
-            ShouldRetryAfterHeader = false, // It is a second, in which a caller can ask another node.
             ShouldHandle = attempt => ValueTask.FromResult(
-                attempt.Context.GetRequestMessage()?.Method == HttpMethod.Get && IsBriefFailure(attempt.Outcome)),
+                attempt.Context.GetRequestMessage()?.Method == HttpMethod.Get && IsLoss(attempt.Outcome.Exception)),
         });
 
     /// <summary>Adds <see cref="AddReadRetries"/> to a handler, for a program without a client factory.</summary>
@@ -64,8 +63,7 @@ public static class Retries
         return await pipeline.Build().ExecuteAsync(async _ => await step(), cancellationToken);
     }
 
-    private static bool IsBriefFailure(Outcome<HttpResponseMessage> outcome) =>
-        outcome.Result?.StatusCode == HttpStatusCode.ServiceUnavailable
-        || outcome.Exception is HttpRequestException { HttpRequestError: HttpRequestError.ResponseEnded }
-        || outcome.Exception?.GetBaseException() is SocketException { SocketErrorCode: SocketError.ConnectionReset };
+    private static bool IsLoss(Exception? failure) =>
+        failure is HttpRequestException { HttpRequestError: HttpRequestError.ResponseEnded }
+        || failure?.GetBaseException() is SocketException { SocketErrorCode: SocketError.ConnectionReset };
 }

@@ -33,6 +33,9 @@ public sealed class AppHostCluster : Cluster<NodeEndpoint>, IAsyncDisposable
     /// <summary>The port of the reader endpoint.</summary>
     public int ReaderPort => _app.GetEndpoint("primary", "reader").Port;
 
+    /// <summary>The address of the cluster page.</summary>
+    public Uri PageUrl => _app.GetEndpoint("web", "http");
+
     /// <summary>The directory that holds the nodes' data directories.</summary>
     public string DataPath { get; }
 

@@ -102,13 +102,14 @@ public sealed class ClusterClient(NodeClient nodes, IReadOnlyList<Uri> seeds)
     public async Task<T> FollowLeaderAsync<T>(
         Func<NodeResponse, Task<T>> send, TimeSpan leaderTimeout, CancellationToken cancellationToken)
     {
+        const int MaxRetries = 2;
         var leader = await TryWaitForLeaderAsync() ?? throw new TimeoutException(WaitReason);
         var pipeline = new ResiliencePipelineBuilder().AddRetry(new()
         {
-            MaxRetryAttempts = 2,
+            MaxRetryAttempts = MaxRetries,
             Delay = TimeSpan.Zero,
             ShouldHandle = async attempt =>
-                attempt.Outcome.Exception is NodeException e
+                attempt is { AttemptNumber: < MaxRetries, Outcome.Exception: NodeException e }
                 && (e.IsTransient || e.StatusCode == HttpStatusCode.NotFound)
                 && await TryFindSuccessorAsync(),
         });

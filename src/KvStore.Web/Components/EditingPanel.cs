@@ -46,8 +46,8 @@ public abstract class EditingPanel : ClusterPanel
     protected Task CancelAsync() => IsBusy ? Task.CompletedTask : OnCanceled.InvokeAsync();
 
     /// <summary>Sends an edit to the leader, unless another is in progress, and reports the outcome.</summary>
-    /// <param name="onSuccess">Runs even if the form has been closed by then.</param>
-    protected async Task EditAsync(DataEdit edit, EventCallback onSuccess = default)
+    /// <param name="onCompleted">Runs before the outcome is reported, even if the form has been closed by then.</param>
+    protected async Task EditAsync(DataEdit edit, Func<Task>? onCompleted = null)
     {
         if (IsBusy)
         {
@@ -78,9 +78,9 @@ public abstract class EditingPanel : ClusterPanel
         });
 
         var isClosed = PageClosed.IsCancellationRequested;
-        if (Error is null)
+        if (onCompleted is not null)
         {
-            await onSuccess.InvokeAsync();
+            await onCompleted();
         }
 
         if (Error is null && !isClosed)

@@ -14,10 +14,11 @@ public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string nam
     /// <summary>The file name of the node's program.</summary>
     public const string NodeAssembly = "KvStore.Node.dll";
 
-    private static readonly HttpClient Http = new(NodeClient.CreateHandler(certificates: null).WithReadRetries());
+    private static readonly HttpMessageHandler Handler = NodeClient.CreateHandler(certificates: null).WithReadRetries();
+    private static readonly HttpClient MetricsClient = new(Handler);
 
     /// <summary>The client for all nodes. Its limits are generous, because a node under full load is slow.</summary>
-    public static NodeClient Client { get; } = new(Http)
+    public static NodeClient Client { get; } = new(new HttpMessageInvoker(Handler))
     {
         StatusTimeout = TimeSpan.FromSeconds(100),
         OperationTimeout = TimeSpan.FromSeconds(100),
@@ -82,7 +83,7 @@ public sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string nam
     {
         try
         {
-            return await Http.GetStringAsync(new Uri(GetUrl(node), "metrics"), cancellationToken);
+            return await MetricsClient.GetStringAsync(new Uri(GetUrl(node), "metrics"), cancellationToken);
         }
         catch (Exception e)
             when (e is HttpRequestException or TaskCanceledException && !cancellationToken.IsCancellationRequested)

@@ -354,7 +354,7 @@ internal sealed unsafe partial class RocksDbDatabase : SafeHandle
     {
         // An operator may have moved the directory away, and restored a backup in its place. Closing would write this
         // database's manifest over that one's. Leaving it open loses nothing, just as a crash does not.
-        if (Directory.Exists(_directory) && ReadIdentity() != _identity)
+        if (_identity is not null && Directory.Exists(_directory) && ReadIdentity() is { } found && found != _identity)
         {
             rocksdb_cancel_all_background_work(handle, wait: 1);
         }
@@ -396,12 +396,16 @@ internal sealed unsafe partial class RocksDbDatabase : SafeHandle
         static string ToText(byte* text) => Utf8StringMarshaller.ConvertToManaged(text)!;
     }
 
-    // Returns the random ID that RocksDB gives each database, or null if it cannot be read.
+    // Returns the random ID that RocksDB gives each database: empty if there is none, and null if it is unreadable.
     private string? ReadIdentity()
     {
         try
         {
             return File.ReadAllText(Path.Combine(_directory, "IDENTITY"));
+        }
+        catch (FileNotFoundException)
+        {
+            return "";
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

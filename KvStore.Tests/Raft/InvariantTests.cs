@@ -18,6 +18,13 @@ public sealed class InvariantTests
             node.Halt();
             node.Ready();
         },
+        ["Advance after Halt"] = node =>
+        {
+            node.Ready();
+            node.Halt();
+            node.Advance(TimeSpan.Zero);
+        },
+        ["a read-index round on a follower"] = node => node.ReadIndex(),
         ["a proposal on a follower"] = node => node.Propose(count: 1, bytes: 100),
         ["applying an uncommitted entry"] = node => node.AppliedTo(6),
         ["applying backwards"] = node => node.AppliedTo(4),

@@ -132,6 +132,7 @@ public sealed class RaftNode
     public void Step(string from, Message message)
     {
         CheckAcceptsInput();
+        Invariant.Check(_hasTicked, $"Linearizability: a vote before the first {nameof(Tick)} would omit a lease.");
         _dispatcher.Step(from, message);
     }
 
@@ -228,7 +229,12 @@ public sealed class RaftNode
     /// of Ongaro's thesis). Only valid on the leader.
     /// </summary>
     /// <returns>The round number to pass to <see cref="RaftStatus.IsTermConfirmed"/>.</returns>
-    public long ReadIndex() => _state.Leader!.ReadIndex();
+    public long ReadIndex()
+    {
+        Invariant.Check(
+            _state.Leader is not null, $"Linearizability: cannot confirm term {_state.Term} without leading it.");
+        return _state.Leader.ReadIndex();
+    }
 
     /// <summary>Makes a leader send a heartbeat in this step, because reads need its lease to go on.</summary>
     public void RenewLease() => _state.Leader?.RequestHeartbeat();
@@ -348,7 +354,13 @@ public sealed class RaftNode
     }
 
     /// <summary>Reports the state machine's applied index, at which later snapshots are taken.</summary>
-    public void AppliedTo(long index) => _state.Log.AppliedTo(index);
+    public void AppliedTo(long index)
+    {
+        Invariant.Check(
+            index <= _state.PersistedIndex && index <= _state.VisibleIndex,
+            $"Durability: applied {index}, but {_state.PersistedIndex} is persisted, {_state.VisibleIndex} visible.");
+        _state.Log.AppliedTo(index);
+    }
 
     /// <summary>
     /// Discards the oldest entries (Rule 12), and reports it in <see cref="Ready.FirstIndex"/>. To amortize the cost,
@@ -389,6 +401,7 @@ public sealed class RaftNode
         var hasLagElapsed = _state.Visibility.MakeDueEntriesVisible(_state.Output.NewlyVisible, _state.Now);
         _state.Leader?.Sender.BroadcastEntries();
         _state.Follower?.CommitAndRespond(hasLagElapsed);
+        CheckRole();
         return _state.Output.CreateReady();
     }
 
@@ -397,11 +410,26 @@ public sealed class RaftNode
     public void Advance(TimeSpan syncTime)
     {
         Invariant.Check(_isAwaitingAdvance, $"Durability: {nameof(Advance)} does not follow a {nameof(Ready)}.");
+        Invariant.Check(!_state.IsHalted, $"Durability: a halted node takes entry {_state.LastIndex} for persisted.");
         _isAwaitingAdvance = false;
         _state.Leader?.Transfer.OnSynced(syncTime);
         _election.OnSynced(syncTime);
         _state.CompleteStep();
         _state.Leader?.MaybeCommit(); // Rule 6: the leader's own copy counts only now that it is persisted.
+    }
+
+    private void CheckRole()
+    {
+        var isLeader = _state.Leader is not null;
+        Invariant.Check(
+            !isLeader || _state is { Follower: null, IsCandidate: false },
+            $"Election Safety: the leader of term {_state.Term} is also a follower or a candidate.");
+        Invariant.Check(
+            !(isLeader || _state.IsCandidate) || _state.VotedFor == _state.Options.NodeId,
+            $"Election Safety: the {Status.Role} of term {_state.Term} has voted for '{_state.VotedFor}'.");
+        Invariant.Check(
+            !isLeader || _state.VisibleIndex == _state.LastIndex,
+            $"Linearizability: the leader shows its log up to {_state.VisibleIndex}, not {_state.LastIndex}.");
     }
 
     // Advance takes everything in the log for persisted, including what the last Ready did not contain.

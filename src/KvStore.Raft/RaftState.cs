@@ -225,11 +225,20 @@ internal sealed class RaftState(
     {
         Invariant.Check(Leader is not null, $"Election Safety: {Options.NodeId} creates entries but is not leader.");
         var firstIndex = LastIndex + 1;
+        Invariant.Check(
+            count > 0 && bytes >= 0,
+            $"Log Matching: a batch of {count} entries and {bytes} bytes at index {firstIndex}.");
+        Invariant.Check(
+            config is null || config.Format >= Format,
+            $"Format Compatibility: entry {firstIndex} would lower the format from {Format} to {config?.Format}.");
         TermStart[]? terms = Terms.LastTerm == Term ? null : [new TermStart(Term, firstIndex)];
         ConfigEntry[]? configs = config is null || Log.RepeatsLatestConfig(config) ? null : [new(firstIndex, config)];
         IsHardStateDirty |= Log.Append(firstIndex, count, bytes, terms, configs);
         Visibility.Add(firstIndex, count, lagMs: null, lagOffset: 0, Now);
         Roster.Update();
+        Invariant.Check(
+            Quorum.OwnRole.IsVoting,
+            $"Election Safety: entry {firstIndex} leaves the leader of term {Term} a {Quorum.OwnRole}.");
         return firstIndex;
     }
 
@@ -248,6 +257,7 @@ internal sealed class RaftState(
             Leader is null && message.FirstIndex <= LastIndex + 1,
             $"Log Matching: received entry {message.FirstIndex} as the leader, or after entry {LastIndex}.");
         var firstIndex = LastIndex + 1;
+        Invariant.Check(!IsCandidate, $"Election Safety: the candidate of term {Term} appends entry {firstIndex}.");
         var count = (int)Math.Max(0, message.LastIndex - LastIndex); // A heartbeat can be billions of entries behind.
         if (count > 0)
         {
@@ -266,6 +276,7 @@ internal sealed class RaftState(
     public bool TryTruncate(long lastIndex, string peerId)
     {
         Invariant.Check(Leader is null, $"Log Matching: the leader of term {Term} truncates its own log.");
+        Invariant.Check(!IsCandidate, $"Election Safety: the candidate of term {Term} truncates its log.");
         if (lastIndex < CommitIndex)
         {
             ExclusionReason = $"{peerId} lacks committed entries that {Options.NodeId} has, up to index {CommitIndex}, "
@@ -304,6 +315,13 @@ internal sealed class RaftState(
     {
         if (index > CommitIndex)
         {
+            Invariant.Check(
+                Leader is null || index <= PersistedIndex,
+                $"Durability: the leader commits {index}, but has persisted only up to {PersistedIndex}.");
+            Invariant.Check(
+                Leader is not { Lease.IsPreviousLeaseActive: true },
+                $"Linearizability: the leader of term {Term} commits {index} during the lease of its predecessor.");
+
             // Voters are defined by the committed configuration, so its commitment must survive a restart.
             IsHardStateDirty |= Log.ConfigsBetween(CommitIndex + 1, index) is not null;
             Log.CommitTo(index);

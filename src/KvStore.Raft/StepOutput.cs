@@ -19,8 +19,16 @@ internal sealed class StepOutput(RaftState state)
     public bool IsCompacted { get; set; }
 
     /// <summary>Sends a message before this step's fsync. The message must not depend on unpersisted state.</summary>
-    public void Send(Peer peer, Message message) =>
+    public void Send(Peer peer, Message message)
+    {
+        Invariant.Check(
+            message is not (RequestVote or VoteResponse or AppendResponse or SnapshotResponse),
+            $"Durability: a {message.GetType().Name} would reach {peer.Id} before the fsync.");
+        Invariant.Check(
+            state.Leader is not null || message is not (AppendEntries or Probe or TimeoutNow or RebuildGrant),
+            $"Election Safety: a {message.GetType().Name} for {peer.Id} without leading term {state.Term}.");
         AddRequest(peer, new SendRequest.WithoutPayload(peer.Id, WithHeader(message)));
+    }
 
     /// <summary>Asks the driver to read log entries and send them before this step's fsync.</summary>
     public void SendEntries(Peer peer, EntriesMessage template)
@@ -28,6 +36,9 @@ internal sealed class StepOutput(RaftState state)
         Invariant.Check(
             template.FirstIndex >= state.FirstIndex && template.LastIndex <= state.LastIndex,
             $"Log Matching: the log lacks the entries {template.FirstIndex} to {template.LastIndex} for {peer.Id}.");
+        Invariant.Check(
+            state.Leader is not null || template.LastIndex <= state.PersistedIndex,
+            $"Durability: a follower sends entry {template.LastIndex}, but has persisted {state.PersistedIndex}.");
         AddRequest(peer, new SendRequest.Entries(peer.Id, WithHeader(template)));
     }
 

@@ -98,6 +98,12 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
     /// </summary>
     public void HandleRequestVote(Peer peer, RequestVote request)
     {
+        Invariant.Check(
+            request.Term == state.Term,
+            $"Election Safety: a vote request of term {request.Term} was let into term {state.Term}.");
+        Invariant.Check(
+            state.Output.NewStoreId is null,
+            $"Election Safety: store {state.StoreId} has given up its vote, but answers {peer.Id}.");
         var hasVoted = state.VotedFor.Length > 0;
         var isGranted = (!hasVoted || state.VotedFor == peer.Id)
             && state.Leader is null
@@ -122,6 +128,9 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
     /// <returns>Whether this node has won the election.</returns>
     public bool HandleVoteResponse(Peer peer, VoteResponse response)
     {
+        Invariant.Check(
+            response.Term == state.Term,
+            $"Election Safety: a vote of term {response.Term} was let into term {state.Term}.");
         if (!state.IsCandidate)
         {
             return false;
@@ -181,6 +190,9 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
     /// <param name="transfer">The reason for a transfer to this node; null if the campaign follows a pre-vote.</param>
     public void Campaign(LeaderChange? transfer = null, long minTerm = 0)
     {
+        Invariant.Check(
+            state.Leader is null && state.Quorum.OwnRole.IsVoting,
+            $"Election Safety: the leader of term {state.Term} or a non-voter ({state.Quorum.OwnRole}) campaigns.");
         _change = transfer ?? timer.LeaderLoss ?? new(LeaderChangeReason.NoLeader, "the cluster had no leader");
         var outageStartedAt = TimeSpans.Max(timer.FirstRoundAt ?? state.Now, state.Now - state.Timeouts.Inactivity);
         _activeSince = transfer is null ? outageStartedAt : null;

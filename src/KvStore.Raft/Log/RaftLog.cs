@@ -172,6 +172,9 @@ internal sealed class RaftLog
     /// </summary>
     public long LastIndexOfMessage(long firstIndex, int maxBytes)
     {
+        Invariant.Check(
+            FirstIndex <= firstIndex && firstIndex <= LastIndex,
+            $"Log Matching: a message starts at {firstIndex}, but the log has {FirstIndex} to {LastIndex}.");
         var batch = FindBatch(firstIndex);
         var maxOffset = StartOffsetOf(batch) + maxBytes;
         while (batch + 1 < _batches.Count && _batches[batch + 1].EndOffset <= maxOffset)

@@ -65,6 +65,9 @@ internal sealed class JointQuorum(IReadOnlyList<Member> members, string nodeId)
             return long.MaxValue;
         }
 
+        Invariant.Check(
+            needed <= followers.Length,
+            $"Leader Completeness: a commit needs {needed} followers, but the leader tracks {followers.Length}.");
         Span<long> values = stackalloc long[followers.Length];
         for (var i = 0; i < followers.Length; i++)
         {

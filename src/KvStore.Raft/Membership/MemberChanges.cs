@@ -345,6 +345,9 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
 
     private void Complete(Member member, MemberRole? goal)
     {
+        Invariant.Check(
+            member.Role != MemberRole.Voter,
+            $"Election Safety: the voter {member.NodeId} would change without a joint configuration.");
         var config = goal is { } role ? Config.With(member with { Role = role }) : Config.Without(member.NodeId);
         var index = AppendStep(config.WithFittedSettings());
         state.Output.Emit(goal switch

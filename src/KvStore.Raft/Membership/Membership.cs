@@ -21,6 +21,9 @@ internal sealed class Membership(RaftState state)
     /// <param name="getStoreId">Returns the store with which a peer has responded.</param>
     public void Bootstrap(Func<Peer, string> getStoreId)
     {
+        Invariant.Check(
+            state is { BelongsToCluster: false, HasLearnedOfCommit: false, StoreState: StoreState.Normal },
+            $"Durability: a bootstrap would replace cluster '{state.ClusterId}' at index {state.LastIndex}.");
         var options = state.Options;
         var format = Math.Max(CommonFormat, state.Format);
         var members = state.Peers

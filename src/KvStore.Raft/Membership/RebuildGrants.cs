@@ -16,6 +16,10 @@ internal sealed class RebuildGrants(RaftState state)
     /// <summary>Sends a grant to each damaged follower if an election quorum of healthy voters is active.</summary>
     public void Send(Progress[] followers)
     {
+        Invariant.Check(
+            state.Leader is { HasCommittedInTerm: true },
+            $"Durability: rebuilds would be granted before an entry of term {state.Term} is committed.");
+
         // The leader's own store must be healthy, because the new stores are copied from it. While a membership change
         // is uncommitted, it is not known which quorum the next election needs.
         if (state.IsDamaged || state.Roster.HasUncommittedChange || !Array.Exists(followers, NeedsGrant))

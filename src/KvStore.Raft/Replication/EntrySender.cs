@@ -76,6 +76,9 @@ internal sealed class EntrySender(RaftState state, LeaderState leader, SnapshotT
         if (follower.IsProbed)
         {
             follower.SentCommitIndex = state.CommitIndex;
+            Invariant.Check(
+                follower.MatchIndex < follower.NextIndex,
+                $"Log Matching: {follower.Peer.Id} has match {follower.MatchIndex}, next {follower.NextIndex}.");
             state.Output.Send(follower.Peer, CreateAppendEntries(follower.NextIndex, count: 0, lagMs: null));
         }
     }
@@ -101,6 +104,12 @@ internal sealed class EntrySender(RaftState state, LeaderState leader, SnapshotT
     private AppendEntries CreateAppendEntries(long firstIndex, int count, IReadOnlyList<int>? lagMs)
     {
         var lastIndex = firstIndex + count - 1;
+        Invariant.Check(
+            lastIndex <= state.LastIndex,
+            $"Log Matching: a follower has been sent entry {lastIndex}, but the log ends at {state.LastIndex}.");
+        Invariant.Check(
+            state.Clock.IsSynchronizedInTerm,
+            $"Expiration Accuracy: the leader of term {state.Term} sends a time that it has not set.");
         var terms = state.Terms.StartsBetween(firstIndex, lastIndex);
         var configs = state.Log.ConfigsBetween(firstIndex, lastIndex);
         return new AppendEntries(firstIndex, count, terms, configs, lagMs)

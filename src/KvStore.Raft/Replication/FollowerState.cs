@@ -54,6 +54,8 @@ internal sealed class FollowerState(
     /// <summary>Finds the match index with the leader's log and truncates the local log after it (Rule 8).</summary>
     public void HandleProbe(Probe probe)
     {
+        Invariant.Check(
+            probe.Term == state.Term, $"Log Matching: a probe of term {probe.Term} was let into term {state.Term}.");
         timer.OnLeaderContact(probe.HasMajority);
 
         // Entries of the current term came from this leader, so a log that ends in this term matches completely.
@@ -85,6 +87,9 @@ internal sealed class FollowerState(
     /// <summary>Appends the entries if they continue the local log without a gap (Rule 6).</summary>
     public void HandleAppendEntries(AppendEntries message)
     {
+        Invariant.Check(
+            message.Term == state.Term,
+            $"Log Matching: entries of term {message.Term} were let into term {state.Term}.");
         if (message.LeaseRequestMs > _leaseRequestMs)
         {
             GrantLease(message);

@@ -127,6 +127,9 @@ internal sealed class LeaderState(
         state.Cooldowns.OnLeaderKnown();
         state.Output.Emit(new RaftEvent.BecameLeader(state.Term, change) { Times = times });
         membership.AppendInitialConfig();
+        Invariant.Check(
+            state.Log.LastPosition == new LogPosition(state.Term, TermStartIndex),
+            $"Log Matching: the first entry is {state.Log.LastPosition}, not {state.Term}-{TermStartIndex}.");
         foreach (var follower in _followers)
         {
             Tracker.SendProbe(follower.Peer);
@@ -134,7 +137,12 @@ internal sealed class LeaderState(
     }
 
     /// <summary>Returns the progress of one of the peers.</summary>
-    public Progress GetProgress(Peer peer) => _followers[state.Peers.IndexOf(peer)];
+    public Progress GetProgress(Peer peer)
+    {
+        var follower = _followers[state.Peers.IndexOf(peer)];
+        Invariant.Check(follower.Peer == peer, $"Write Quorum: {peer.Id} has the progress of {follower.Peer.Id}.");
+        return follower;
+    }
 
     /// <summary>Returns the progress of a peer; null for any other node.</summary>
     public Progress? FindFollower(string id) =>
@@ -223,6 +231,8 @@ internal sealed class LeaderState(
     /// </summary>
     public void MaybeCommit()
     {
+        Invariant.Check(
+            state.Leader == this, $"Leader Completeness: a deposed leader counts replicas in term {state.Term}.");
         if (Lease.IsPreviousLeaseActive)
         {
             return; // Rule 17: the previous leader's reads would miss the entry.

@@ -80,6 +80,9 @@ internal sealed class ProgressTracker(
     /// <summary>Updates a follower's progress, and with it the commit index.</summary>
     public void HandleAppendResponse(Peer peer, AppendResponse response)
     {
+        Invariant.Check(
+            response.Term == state.Term,
+            $"Log Matching: an acknowledgement of term {response.Term} was let into term {state.Term}.");
         var follower = leader.GetProgress(peer);
         follower.HasResponded = true;
         follower.LedUntilMs = Math.Max(follower.LedUntilMs, response.LedUntilMs);
@@ -193,6 +196,9 @@ internal sealed class ProgressTracker(
             return;
         }
 
+        Invariant.Check(
+            follower is { IsProbed: true, IsStaleStore: false },
+            $"Durability: entry {matchIndex} would count for {peer.Id}, whose store is unprobed or stale.");
         var firstNewIndex = Math.Max(follower.MatchIndex + 1, leader.TermStartIndex);
         follower.MatchIndex = matchIndex;
         follower.NextIndex = Math.Max(follower.NextIndex, matchIndex + 1);

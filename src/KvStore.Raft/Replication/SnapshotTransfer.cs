@@ -44,6 +44,7 @@ internal sealed class SnapshotTransfer(RaftState state)
         }
 
         var index = state.Log.AppliedIndex;
+        Invariant.Check(!IsInstalling, $"Durability: the snapshot at {index} would be sent before it is persisted.");
         peer.Snapshot = new OutgoingSnapshot(index, state.Random.NextInt64(), state.Now);
         peer.LastChunkNumber = 0;
         peer.Link.ForgetInflight();
@@ -195,6 +196,9 @@ internal sealed class SnapshotTransfer(RaftState state)
 
     private void Install(Peer peer, InstallSnapshot firstChunk)
     {
+        Invariant.Check(
+            state is { Leader: null, IsCandidate: false },
+            $"Leader Completeness: the leader or a candidate of term {state.Term} replaces its log.");
         state.Log.Restore(firstChunk.Index, LogTerms.From(firstChunk.Terms!), firstChunk.Config!);
         state.Visibility.Restore(firstChunk.Index);
         state.Roster.Update();
@@ -226,6 +230,9 @@ internal sealed class SnapshotTransfer(RaftState state)
 
     private void SendChunk(Peer peer, OutgoingSnapshot snapshot, InstallSnapshot template)
     {
+        Invariant.Check(
+            !snapshot.IsSuspended && template.ChunkNumber <= peer.LastChunkNumber + 1,
+            $"Convergence: chunk {template.ChunkNumber} is sent while suspended, or after {peer.LastChunkNumber}.");
         snapshot.NextChunkNumber++;
         snapshot.LastChunkSentAt = state.Now;
         peer.LastChunkNumber = Math.Max(peer.LastChunkNumber, template.ChunkNumber);

@@ -22,6 +22,9 @@ internal sealed class VisibilityTracker
     /// <param name="lagOffset">The position of the first entry's lag in <paramref name="lagMs"/>.</param>
     public void Add(long firstIndex, int count, IReadOnlyList<int>? lagMs, int lagOffset, TimeSpan now)
     {
+        Invariant.Check(
+            firstIndex > Entries.UpTo,
+            $"Write Quorum: entry {firstIndex} is new, but the log is visible up to {Entries.UpTo}.");
         for (var i = 0; i < count; i++)
         {
             var lag = lagMs?[lagOffset + i] ?? 0;

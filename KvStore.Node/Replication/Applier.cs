@@ -57,6 +57,9 @@ internal sealed class Applier(
     /// <returns>The time until the next apply is due; <see cref="TimeSpan.MaxValue"/> if none is scheduled.</returns>
     public TimeSpan ApplyIfDue()
     {
+        Invariant.Check(
+            state.LastIndex == raft.Status.PersistedIndex,
+            $"Durability: the store ends at {state.LastIndex}, but Raft has persisted {raft.Status.PersistedIndex}.");
         if (state.ContinueSizeMeasurement() is { } measure)
         {
             runOnWorker(measure, static () => { });

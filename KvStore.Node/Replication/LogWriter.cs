@@ -53,9 +53,17 @@ internal sealed class LogWriter(
             store.SetStoreId(storeId);
         }
 
+        if (ready.HardState is { } hardState)
+        {
+            CheckSuccession(store.Log.HardState, hardState);
+        }
+
         var startedAt = clock.Elapsed;
         var isSynced = store.Commit(ready.HardState);
         var duration = clock.Elapsed - startedAt;
+        Invariant.Check(
+            isSynced || (ready.HardState is null && ready.NewStoreId is null),
+            $"Durability: the hard state of term {store.Log.HardState.Term} or a new store ID was not synced.");
         _spans.OnPersisted();
         if (isSynced)
         {
@@ -73,6 +81,9 @@ internal sealed class LogWriter(
             return;
         }
 
+        Invariant.Check(
+            !store.State.HasPendingSnapshot,
+            $"Durability: entry {indexes[0]} would become visible before the snapshot that it follows is durable.");
         var now = time.GetTimestamp();
         foreach (var index in indexes)
         {
@@ -80,6 +91,21 @@ internal sealed class LogWriter(
             statistics.FindByIndex(index)?.OnPersisted(now);
             _spans.OnVisible(index);
         }
+    }
+
+    // A restart believes the hard state, so it must never take back a term, a vote or a commit.
+    private void CheckSuccession(HardState saved, HardState next)
+    {
+        Invariant.Check(
+            next.Term >= saved.Term, $"Election Safety: term {next.Term} would be saved over term {saved.Term}.");
+        Invariant.Check(
+            next.Term > saved.Term || saved.VotedFor.Length == 0 || next.VotedFor == saved.VotedFor,
+            $"Election Safety: the vote of term {next.Term} changes from {saved.VotedFor} to '{next.VotedFor}'.");
+        var lastIndex = store.State.LastIndex;
+        Invariant.Check(
+            next.CommitIndex == saved.CommitIndex
+                || (next.CommitIndex > saved.CommitIndex && next.CommitIndex <= lastIndex),
+            $"Durability: commit index {next.CommitIndex} follows {saved.CommitIndex}; the log ends at {lastIndex}.");
     }
 
     // The log stores the bytes as they were received.

@@ -40,8 +40,8 @@ internal sealed class PendingReads(RaftNode raftNode, TimeSpan timeout)
     /// </summary>
     public void AddLinearizableRead(long index, TimeSpan now, Action<ReadOutcome> complete)
     {
+        var term = GetLeaderTerm();
         var round = StartReadIndexRound();
-        var term = _raft.Term;
         _linearizable.Add(new Waiter(() => CheckLinearizableRead(index, term, round), now + timeout, complete));
     }
 
@@ -52,8 +52,8 @@ internal sealed class PendingReads(RaftNode raftNode, TimeSpan timeout)
     /// <param name="now">A time that is not earlier than the start of the read.</param>
     public void AddLeaseRead(long index, TimeSpan now, Action<ReadOutcome> complete)
     {
+        var term = GetLeaderTerm();
         long? round = now < _raft.LeaseExpiresAt ? null : StartReadIndexRound();
-        var term = _raft.Term;
 
         // A new leader's first commit also ensures that the writes that it lacks can no longer take effect. A client
         // can therefore read to learn the fate of a write with an unknown outcome.
@@ -106,6 +106,13 @@ internal sealed class PendingReads(RaftNode raftNode, TimeSpan timeout)
     /// of the current iteration.
     /// </summary>
     public void CompleteLinearizable(TimeSpan now) => RemoveCompleted(_linearizable, now);
+
+    private long GetLeaderTerm()
+    {
+        Invariant.Check(
+            _raft.Role == Role.Leader, $"Linearizability: a {_raft.Role} of term {_raft.Term} would confirm a read.");
+        return _raft.Term;
+    }
 
     private long StartReadIndexRound() => _readIndexRound ??= raftNode.ReadIndex();
 

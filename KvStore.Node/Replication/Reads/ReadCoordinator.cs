@@ -104,6 +104,10 @@ internal sealed class ReadCoordinator(
 
         if (!isLeader)
         {
+            Invariant.Check(
+                reads is not { IsDeposed: false },
+                $"Linearizability: the {raft.Role} of term {raft.Term} still serves reads as its leader.");
+
             // The store's terms change with the fsync, when an installed snapshot also replaces the old entries.
             if (reads is not null && store.Log.Terms.TermAt(raft.CommitIndex) > reads.Term)
             {

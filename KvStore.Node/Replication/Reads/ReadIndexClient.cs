@@ -219,6 +219,9 @@ internal sealed class ReadIndexClient(
     /// <summary>Notes that the store has made the entries of this iteration visible.</summary>
     public void OnVisible()
     {
+        Invariant.Check(
+            _raft.ApplicableIndex >= _applicableIndex,
+            $"Linearizability: the applicable index fell from {_applicableIndex} to {_raft.ApplicableIndex}.");
         _visible = _raft.Terms.PositionAt(_raft.VisibleIndex);
         Volatile.Write(ref _applicableIndex, _raft.ApplicableIndex);
     }
@@ -231,8 +234,11 @@ internal sealed class ReadIndexClient(
         {
             while (pipeline.Sent.Count > 0 && DequeueReady(pipeline) is var (batch, outcome))
             {
-                Interlocked.Decrement(ref _batchCount);
-                Interlocked.Add(ref _scriptBytes, -batch.ScriptBytes);
+                var batchCount = Interlocked.Decrement(ref _batchCount);
+                var scriptBytes = Interlocked.Add(ref _scriptBytes, -batch.ScriptBytes);
+                Invariant.Check(
+                    batchCount >= 0 && scriptBytes >= 0,
+                    $"Bounded Resources: {batchCount} batches of reads and {scriptBytes} bytes of scripts remain.");
                 var index = outcome == ReadOutcome.Ready
                     ? new ReadIndex(this, batch.Response!, _raft.Terms, batch.AnsweredAt, clock.Elapsed)
                     : null;

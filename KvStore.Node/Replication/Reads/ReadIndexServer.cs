@@ -118,8 +118,12 @@ internal sealed class ReadIndexServer(
 
     private bool MustRefuse(Progress follower) => follower.IsPaused || follower.Peer.SnapshotIndex > 0 || IsFenced();
 
-    private ReadIndexResponse CreateResponse(ReadIndexRequest request, long timeUs, long lastIndex, long safeTimeMs) =>
-        new(request.Id)
+    private ReadIndexResponse CreateResponse(ReadIndexRequest request, long timeUs, long lastIndex, long safeTimeMs)
+    {
+        Invariant.Check(
+            IsLeaderFor(request) && _raft.IsCaughtUp,
+            $"Linearizability: a read index of term {request.Term} from a node that has not committed as its leader.");
+        return new(request.Id)
         {
             ClusterId = request.ClusterId,
             Term = request.Term,
@@ -128,6 +132,7 @@ internal sealed class ReadIndexServer(
             LastIndex = lastIndex,
             SafeTimeMs = safeTimeMs,
         };
+    }
 
     private void Confirm(ReadIndexRequest request, Action<ReadIndexResponse> respond)
     {

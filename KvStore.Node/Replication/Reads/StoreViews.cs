@@ -50,6 +50,9 @@ internal sealed class StoreViews(string nodeId, NodeStore store, RaftStatus raft
     public StateView OpenCommittedView()
     {
         health.ThrowIfHalted();
+        Invariant.Check(
+            store.State.AppliedIndex <= raft.ApplicableIndex,
+            $"Recoverability: a view at {raft.ApplicableIndex} would include entry {store.State.AppliedIndex}.");
         return health.Damage is null
             ? store.State.OpenView(raft.ApplicableIndex, prefixOnly: true, clock.NowMs)
             : throw new StorageException($"The data of {nodeId} is damaged, so it is not exported.");

@@ -90,6 +90,9 @@ internal sealed class FragmentedWrite(
     /// <summary>Turns the command's own entry into the last one of the run, which is logged without its rows.</summary>
     public void PrepareLastEntry()
     {
+        Invariant.Check(
+            IsLogged,
+            $"Durability: the write from {firstIndex} ends after {_offset} of {TotalBytes} bytes, or lacks its reply.");
         var firstKey = _write.KeyCount > 0 ? ByteString.CopyFrom(_write.GetRow(0).Key.Span) : ByteString.Empty;
         _write.Fragment = CreateHeader(Kind.Last);
         _write.Fragment.FirstKey = firstKey;

@@ -61,6 +61,9 @@ internal sealed class LargeWrites(
     /// <summary>Starts the run of the large command that has its turn.</summary>
     public void StartRun(PendingCommand command)
     {
+        Invariant.Check(
+            _run is null && _waiting.TryPeek(out var current) && current == command,
+            $"Log Matching: a large write starts at {appender.NextIndex} during another, or out of turn.");
         scheduler.Suspend(command, WaitReason.Fragments);
         appender.ProposeBatch();
         command.Transaction!.Entry!.PrepareForFragments();

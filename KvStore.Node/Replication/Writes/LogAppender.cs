@@ -50,6 +50,9 @@ internal sealed class LogAppender(
         {
             store.Log.Append(new LogSlice(_raft.LastIndex + 1, _batchCount, ByteString.CopyFrom(_batch.WrittenSpan)));
             raftNode.Propose(_batchCount, _batch.WrittenCount);
+            Invariant.Check(
+                store.State.LastIndex == _raft.LastIndex,
+                $"Log Matching: the log tail ends at {store.State.LastIndex}, but the batch at {_raft.LastIndex}.");
             DiscardBatch();
         }
     }
@@ -116,6 +119,12 @@ internal sealed class LogAppender(
     // This precedes StateMachine.Add, which changes the entry: it drops the receipt, and assembles a large write.
     private void AddToBatch(Entry entry)
     {
+        Invariant.Check(
+            _raft.Role == Role.Leader && entry.Term == _raft.Term,
+            $"Election Safety: the {_raft.Role} of term {_raft.Term} creates an entry of term {entry.Term}.");
+        Invariant.Check(
+            entry.Index == NextIndex && entry.Index == store.State.LastIndex + 1,
+            $"Log Matching: entry {entry.Index} is not next in Raft ({NextIndex}) or after {store.State.LastIndex}.");
         LogSlice.Write(entry, _batch);
         _batchCount++;
     }
@@ -125,6 +134,7 @@ internal sealed class LogAppender(
 
     private Entry CreateEntry(PendingCommand command, TimeSpan now)
     {
+        Invariant.Check(command.IsExecuted, $"Isolation: entry {NextIndex} would log an incomplete or discarded run.");
         var txn = command.Transaction!;
         var entry = txn.Entry!;
         entry.SetPosition(_raft.Term, NextIndex);

@@ -35,6 +35,10 @@ internal sealed class PendingWrites(RaftStatus raft, CommandQueue commands, Writ
         _lastAdded = _lastAdded.Max(write.Position);
         if (_byIndex.TryGetValue(index, out var previous))
         {
+            Invariant.Check(
+                write.IsDuplicate,
+                $"Accurate Outcomes: the writes at {previous.Position} and {write.Position} would share a result.");
+
             // Requests for one entry complete together, so the largest of their quorums applies (Write Quorum).
             write = write with
             {
@@ -80,6 +84,9 @@ internal sealed class PendingWrites(RaftStatus raft, CommandQueue commands, Writ
     public void CompleteReady(TimeSpan now)
     {
         var durableCommitIndex = Math.Min(raft.CommitIndex, raft.PersistedIndex);
+        Invariant.Check(
+            durableCommitIndex >= _checkedIndex,
+            $"Durability: the durable commit index fell from {_checkedIndex} to {durableCommitIndex}.");
         var canCommit = raft.CanCommit;
         CompleteAcknowledged(_checkedIndex + 1, durableCommitIndex);
         if (_byIndex.Count > 0 && (canCommit != _couldCommit || raft.Role != Role.Leader))

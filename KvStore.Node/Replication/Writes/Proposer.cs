@@ -90,6 +90,9 @@ internal sealed class Proposer(
             ProposeBatch(deadline);
         }
 
+        Invariant.Check(
+            !appender.HasBatch,
+            $"Log Matching: the entries after {raft.LastIndex} are in the log tail, but were not proposed.");
         turns.EndIteration();
         admission.EndIteration();
     }

@@ -207,6 +207,9 @@ public sealed class NodeStore : IDisposable
         Invariant.Check(
             lastIndex >= State.ApplyingIndex,
             $"Leader Completeness: cannot truncate after {lastIndex}, below the applied {State.ApplyingIndex}.");
+        Invariant.Check(
+            lastIndex >= Log.HardState.CommitIndex,
+            $"Leader Completeness: cannot truncate after {lastIndex}; {Log.HardState.CommitIndex} is committed.");
         Log.Truncate(lastIndex);
         var truncated = State.Truncate(lastIndex);
         _archive?.Save(truncated, State.GetCatalogAt(lastIndex));
@@ -244,6 +247,9 @@ public sealed class NodeStore : IDisposable
         Invariant.Check(
             Log.LastIndex == State.LastIndex,
             $"Log Matching: the log ends at index {Log.LastIndex} on disk, but at {State.LastIndex} in memory.");
+        Invariant.Check(
+            State.AppliedIndex >= Log.DurableAppliedIndex,
+            $"Durability: the applied index fell from {Log.DurableAppliedIndex} to {State.AppliedIndex}.");
         _batch.Commit();
         Log.DurableAppliedIndex = State.AppliedIndex;
         State.OnCommitted();
@@ -260,8 +266,13 @@ public sealed class NodeStore : IDisposable
     /// <summary>Opens a snapshot of the state machine at the applied index, for transfer to another node.</summary>
     /// <param name="chunkBytes">The approximate size of each chunk.</param>
     /// <param name="maxBlockBytes">The size above which a row is spread over chunks.</param>
-    public SnapshotReader OpenSnapshot(int chunkBytes, int maxBlockBytes = int.MaxValue) =>
-        OpenApplied(new SnapshotChunk { Lineage = { Log.Lineage } }, chunkBytes, maxBlockBytes);
+    public SnapshotReader OpenSnapshot(int chunkBytes, int maxBlockBytes = int.MaxValue)
+    {
+        Invariant.Check(
+            !State.HasPendingSnapshot,
+            $"Durability: the snapshot at {State.AppliedIndex} would be passed on before it is durable.");
+        return OpenApplied(new SnapshotChunk { Lineage = { Log.Lineage } }, chunkBytes, maxBlockBytes);
+    }
 
     /// <summary>
     /// Opens a backup of everything in the log. Uncommitted entries are included: a backup is restored when the

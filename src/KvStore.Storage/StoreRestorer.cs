@@ -73,6 +73,9 @@ public sealed class StoreRestorer(NodeStore store)
     public void Finish()
     {
         ApplyAll();
+        Invariant.Check(
+            store.State.AppliedIndex == Index,
+            $"Recoverability: the restore to {Index} has applied only up to {store.State.AppliedIndex}.");
         store.SetRestoring(false);
         store.Commit(new HardState(_terms.LastTerm, ClusterTimeMs: TimeMs, Format: _format) { Terms = _terms.Starts });
     }

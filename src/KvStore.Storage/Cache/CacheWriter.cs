@@ -22,6 +22,7 @@ internal sealed class CacheWriter(StateCache cache)
             throw new DataTooOldException($"Log entry {entry.Index}");
         }
 
+        Invariant.Check(!Cache.IsRetired, $"Isolation: entry {entry.Index} goes to a cache that no reader uses.");
         var tail = _entries.Tail;
         var catalog = entry.FindCatalog() ?? tail.Catalog;
         var added = new UnappliedEntry(entry, tail, entry.DeletesAll ? default : tail.Counts, catalog)
@@ -70,6 +71,7 @@ internal sealed class CacheWriter(StateCache cache)
     /// <param name="entry">An entry that overtakes no change of the catalog and, if it is one, no other entry.</param>
     public void MakeVisible(UnappliedEntry entry)
     {
+        Invariant.Check(!entry.IsVisible, $"Convergence: entry {entry.Index} becomes visible twice.");
         foreach (var item in entry.Items)
         {
             _changes.BeginChange(item.Hash);

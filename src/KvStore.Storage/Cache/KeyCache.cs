@@ -349,6 +349,9 @@ internal sealed class KeyCache
             }
         }
 
+        Invariant.Check(
+            _deadBytes >= 0 && _missingBytes >= 0 && _deadBytes + _missingBytes <= _tail - _head,
+            $"Bounded Resources: of {_tail - _head} cached bytes, {_deadBytes} are dead and {_missingBytes} missing.");
         Volatile.Write(ref _bytes, _tail - _head + _indexBytes);
         return evictedCount;
     }

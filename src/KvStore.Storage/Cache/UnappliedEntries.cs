@@ -209,6 +209,9 @@ internal sealed class UnappliedEntries(
         }
 
         _entries.RemoveRange(0, count);
+        Invariant.Check(
+            _entries is [] ? Bytes == 0 && KeyCount == 0 : Bytes >= 0 && KeyCount >= 0,
+            $"Bounded Resources: {_entries.Count} unapplied entries count as {Bytes} bytes and {KeyCount} keys.");
     }
 
     private static UnappliedEntry CreatePlaceholder(long index, NamespaceCounts counts, DatabaseCatalog catalog) =>

@@ -231,6 +231,9 @@ public sealed class LogStore
     /// <summary>Releases the memory of the entries up to the applied index.</summary>
     internal void OnApplied(long index)
     {
+        Invariant.Check(
+            index > DurableAppliedIndex,
+            $"Convergence: entry {index} is applied again; {DurableAppliedIndex} is durably applied.");
         Fragments.OnApplied(index);
         _recentRows.RemoveAll(row => row.LastIndex <= index);
         LastIndex = Math.Max(LastIndex, index); // A restore applies entries without logging them.
@@ -298,6 +301,9 @@ public sealed class LogStore
 
     private void PutRow(LogSlice slice)
     {
+        Invariant.Check(
+            _recentRows is [] || _recentRows[^1].LastIndex + 1 == slice.FirstIndex,
+            $"Log Matching: the row from {slice.FirstIndex} follows one that ends at {_recentRows[^1].LastIndex}.");
         _batch.Changes.Put(ColumnFamily.Log, CreateLogKey(slice.LastIndex, slice.Count), slice.Batch.Span);
         _recentRows.Add(slice);
         Fragments.OnRowLogged(slice.Batch.Length);

@@ -45,6 +45,9 @@ public sealed class SnapshotReader(
     /// <summary>Reads the next chunk. Must not be called after it has returned the last one.</summary>
     public SnapshotChunk ReadChunk()
     {
+        Invariant.Check(
+            _hasMoreRows || !_unsentFragments.IsEmpty,
+            $"Convergence: chunk {_nextChunkNumber} of the snapshot at {view.Index} follows its last one.");
         var chunk = _nextChunkNumber == 0 ? firstChunk : new SnapshotChunk();
         chunk.Index = view.Index;
         chunk.Number = _nextChunkNumber++;

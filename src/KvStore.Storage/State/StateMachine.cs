@@ -249,6 +249,8 @@ public sealed class StateMachine
     /// <summary>Adds encoded entries, like <see cref="Add(Entry, Memory{byte})"/>.</summary>
     public void Add(LogSlice slice)
     {
+        Invariant.Check(
+            slice.FirstIndex == LastIndex + 1, $"Log Matching: cannot add entry {slice.FirstIndex} after {LastIndex}.");
         lock (_indexLock)
         {
             if (_unindexed is not null && _unindexed.TryAdd(slice, out var evictedKeyCount))
@@ -577,6 +579,9 @@ public sealed class StateMachine
     internal void SkipTo(long index)
     {
         Apply(LastIndex, int.MaxValue);
+        Invariant.Check(
+            AppliedIndex == LastIndex && index > LastIndex,
+            $"Recoverability: cannot skip to {index}; {AppliedIndex} is applied and the log ends at {LastIndex}.");
         _batch.Changes.Put(ColumnFamily.Meta, MetaRow.AppliedIndexKey, BigEndian.Encode(index));
         _batch.Changes.Delete(ColumnFamily.Meta, MetaRow.ApplyIntentKey);
         StoredCounts.Put(_batch.Changes, index, Entries.AppliedCounts, HasExactSizes);
@@ -641,6 +646,9 @@ public sealed class StateMachine
 
     internal void ClearInactiveFamily()
     {
+        Invariant.Check(
+            InactiveFamily != _writer.Cache.Family,
+            $"Durability: clearing {InactiveFamily} would delete the snapshot at {AppliedIndex}.");
         using var view = _engine.OpenView(InactiveFamily);
         if (!view.Rows().Any())
         {
@@ -689,6 +697,9 @@ public sealed class StateMachine
         var lastIndex = isRun
             ? _log.Fragments.GetLastIndex(AppliedIndex + 1)
             : Math.Min(target, AppliedIndex + maxEntries);
+        Invariant.Check(
+            lastIndex <= LastIndex,
+            $"Isolation: the large write from {AppliedIndex + 1} would be applied before its last entry.");
         var candidates = Entries.Items[..(int)(lastIndex - AppliedIndex)];
         var deletesAll = false;
         var count = 0;
@@ -734,6 +745,12 @@ public sealed class StateMachine
             batch.Entries is not [.., var last]
                 || (count == batch.Entries.Length && Entries.Find(batch.LastIndex)?.Entry == last.Entry),
             $"Log Matching: the entries up to {batch.LastIndex} do not follow the applied {AppliedIndex}.");
+        Invariant.Check(
+            batch.Slices is [] || batch.Slices[0].FirstIndex == AppliedIndex + 1,
+            $"Log Matching: entry {batch.Slices[0].FirstIndex} does not follow the applied {AppliedIndex}.");
+        Invariant.Check(
+            batch.Writer.Cache.Family == _writer.Cache.Family,
+            $"Convergence: the entries up to {batch.LastIndex} would go to a state that a snapshot has replaced.");
 
         // A truncation of later entries may have replaced the cache, or a reader may have filled it.
         var trees = !IsIndexing ? null
@@ -801,6 +818,7 @@ public sealed class StateMachine
     // Ordinary entries leave the reserved collections alone, so nobody has to read the users or the catalog again.
     private void EmptyCache(long appliedIndex, NamespaceCounts counts)
     {
+        Invariant.Check(!IsIndexing, $"Durability: emptying the cache would lose the entries after {appliedIndex}.");
         _writer = CreateWriter(Family, appliedIndex, counts, _cache.Entries.Tail.Catalog);
         PublishCache(changesData: false);
     }
@@ -823,6 +841,9 @@ public sealed class StateMachine
     private void PublishCache(bool changesData = true)
     {
         var previous = _cache;
+        Invariant.Check(
+            AppliedIndex >= previous.Entries.AppliedIndex,
+            $"Linearizability: readers would go back from index {previous.Entries.AppliedIndex} to {AppliedIndex}.");
         Changes.BeginChangeAll(includesReserved: changesData);
         Changes.ForgetCreationsAfter(LastIndex);
         _cache = _writer.Cache;

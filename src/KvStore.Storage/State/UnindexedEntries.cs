@@ -60,6 +60,8 @@ internal sealed class UnindexedEntries(long appliedIndex)
     /// <summary>Removes the entries up to an index.</summary>
     public void RemoveApplied(long index)
     {
+        Invariant.Check(
+            index <= LastIndex, $"Log Matching: applied up to {index}, but the entries end at {LastIndex}.");
         _slices.RemoveAll(slice => slice.LastIndex <= index);
         if (_slices is [var first, ..])
         {

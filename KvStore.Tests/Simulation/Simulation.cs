@@ -32,7 +32,7 @@ internal static class Simulation
 
         var world = new World(plan.Seed, isTracing, plan.NodeCount, plan.SpareCount) { Workloads = plan.Workloads };
         var faults = new FaultInjector(world);
-        var liveness = new LivenessPhase(world, faults);
+        TimeSpan? longestOutage = null;
         var failure = CaptureFailure(bug, () =>
         {
             RandomizeParameters(world, plan);
@@ -47,7 +47,7 @@ internal static class Simulation
             {
                 faults.RepairAll();
                 Heal(world);
-                liveness.Run(plan);
+                longestOutage = RunLivenessPhase(world, plan, faults);
             }
 
             RunRecoveryPhase(world);
@@ -55,7 +55,7 @@ internal static class Simulation
         return new SimulationResult(
             failure, world.Oracle.CommitIndex, world.Time.Now, faults.Injected, world.Counts, world.TraceLines)
         {
-            LongestOutage = liveness.LongestOutage,
+            LongestOutage = longestOutage,
         };
     }
 
@@ -291,6 +291,26 @@ internal static class Simulation
         world.Machines.ForEach(machine => world.Time.Schedule(world.PickDuration(maxMs: 2_000), machine.Start));
         world.Time.RunUntil(SimulationPlan.FaultPhaseDuration);
         world.AreFaultsOver = true;
+    }
+
+    // Returns the longest outage, or null if the cluster has no healthy core with nodes outside it.
+    private static TimeSpan? RunLivenessPhase(World world, SimulationPlan plan, FaultInjector injector)
+    {
+        var faults = new PermanentFaults(world, injector);
+        if (faults.Start(plan) is not { } core)
+        {
+            return null;
+        }
+
+        var check = new LivenessCheck(world, core);
+        var longestOutage = check.RequireProgress();
+        faults.End();
+        if (world.HasChangedMembers && ClockFaults.AreTolerated(world, core.Nodes.Count))
+        {
+            check.RequireRemoval();
+        }
+
+        return longestOutage;
     }
 
     public static void Heal(World world)

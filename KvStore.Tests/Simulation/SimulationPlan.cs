@@ -66,7 +66,7 @@ internal sealed record SimulationPlan
     /// </summary>
     public bool HasDistantNodes => !IsClassic && Seed % 2 == 1;
 
-    /// <summary>Whether a <see cref="LivenessPhase"/> runs. Two nodes leave none outside a quorum.</summary>
+    /// <summary>Whether a <see cref="LivenessCheck"/> runs. Two nodes leave none outside a quorum.</summary>
     public bool HasLivenessPhase => Faults.Contains(Fault.Permanent) && MaxOutsideCount > 0;
 
     /// <summary>Varies the latencies, timeouts and requests, but not the parameters or the faults.</summary>

@@ -15,6 +15,6 @@ internal sealed record SimulationResult(
     SimulationCounts Counts,
     IReadOnlyList<string> Trace)
 {
-    /// <inheritdoc cref="LivenessPhase.LongestOutage"/>
+    /// <summary>The longest time without a successful write in the liveness phase; null without that phase.</summary>
     public TimeSpan? LongestOutage { get; init; }
 }

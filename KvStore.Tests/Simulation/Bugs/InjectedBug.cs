@@ -405,8 +405,16 @@ public enum InjectedBug
     ReceiptOmitsReads,
 
     /// <summary>A follower whose leader has disconnected waits just longer than Availability allows.</summary>
-    [Mutation("Schedule(state.Now + [[TimeSpan.FromSeconds(BUG ? 10.5 : 0) + ]]GetTurnDelay());")]
+    [Mutation("Schedule(state.Now + [[TimeSpan.FromSeconds(BUG ? 6 : 0) + ]]GetTurnDelay());")]
     ElectionStartsLate,
+
+    /// <summary>A follower waits ten times the election timeout for a silent leader.</summary>
+    [Mutation("ElectionTimeout => [[(BUG ? 10 : 1) * ]]state.Timeouts.Election")]
+    TenfoldElectionTimeout,
+
+    /// <summary>A leader never yields to a fitter follower.</summary>
+    [Mutation("if ([[!BUG && ]]_raft.HasActiveLeader && LeadershipRule.ChooseSuccessor")]
+    LeaderNeverYields,
 
     /// <summary>A leader never counts a node that it has let rebuild as healthy, even with its new store.</summary>
     [Mutation("[[if (BUG) _grantedStoreIds.Add(follower.Peer.Id); ]]if (_grantedStoreIds.Add(follower.StoreId))")]

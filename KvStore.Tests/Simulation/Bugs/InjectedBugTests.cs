@@ -103,6 +103,8 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.RecoveryIgnoresCompaction] = RecoveryScenarios.RecoverAfterCompaction,
         [InjectedBug.ReceiptOmitsReads] = RecoveryScenarios.CrashTwoLeaders,
         [InjectedBug.ElectionStartsLate] = LivenessScenarios.LoseLeaderForGood,
+        [InjectedBug.TenfoldElectionTimeout] = LivenessScenarios.FreezeLeaderForGood,
+        [InjectedBug.LeaderNeverYields] = LivenessScenarios.LeaveLeaderWithPoorQuorum,
         [InjectedBug.RebuiltNodeStaysUnhealthy] = LivenessScenarios.RemoveLostNodeDuringRebuild,
         [InjectedBug.StalledSnapshotResumesLate] = LivenessScenarios.LoseSnapshotChunk,
         [InjectedBug.EvictsFromOtherDatabase] = EvictionScenarioTests.FillVolatileCacheBesideOtherKeys,

@@ -1,74 +1,89 @@
 namespace KvStore.Tests.Simulation;
 
-/// <summary>A time in which no write succeeds, and how much of it the Availability guarantee does not cover.</summary>
-internal sealed class WriteGap(World world)
+/// <summary>
+/// A time in which no write succeeds. Availability bounds it by a formula, with three allowances: a faulty leader that
+/// is still heard, a snapshot that the quorum needs, and a large write.
+/// </summary>
+internal sealed class WriteGap(World world, HealthyCore core, SnapshotProgress snapshots)
 {
-    // The guarantee does not cover the latency of a failover's messages, which can include a fetch and a split vote.
-    private const int MaxFailoverRoundTrips = 10;
+    // A failover can include a fetch of the log and a split vote. Each step is a round trip and an fsync.
+    private const int MaxSteps = 10;
 
-    // Nor does it cover the fsyncs in which a leader finds its disk too slow, and hands over (Rule 13).
-    private const int MaxSlowLeaderSyncs = 4;
+    // Writes from before the gap may have outrun a follower's first snapshot (Rule 12).
+    private const int MaxSnapshotsPerNode = 2;
 
-    private static readonly TimeSpan MaxOutage = TimeSpan.FromSeconds(10);
+    // Two attempts at an election, for each of which a node that knows no leader waits 1.5 s and 1 s of jitter.
+    private static readonly TimeSpan ElectionWaits = TimeSpan.FromSeconds(5);
 
-    // How long a leader with a lossy link may lead on before it makes way (Rule 13): until its followers' reports have
-    // expired, the delay of a poor quorum, and a failed transfer. Each of the three ends at a heartbeat.
-    private readonly TimeSpan _maxFlappingTime = world.Options.Timeouts.Yield
-        + TimeSpans.Max(world.Options.WriteTimeout, 2 * world.Options.Timeouts.Yield)
-        + TimeSpan.FromSeconds(4);
-
-    private readonly long? _firstTerm = world.Leader?.Replica!.Raft.Term;
+    private readonly HashSet<(string Receiver, long? LastIndex)> _snapshots = [];
     private TimeSpan _length;
-    private TimeSpan _outage; // The part of the length that has no excuse.
-    private TimeSpan _flappingTime; // The part of the outage before the leader's last return.
-    private TimeSpan _slowLeaderTime;
+    private TimeSpan _faultyLeaderTime; // Until the core last heard a leader outside it, without the transfers.
 
-    /// <summary>Whether the gap would violate the guarantee if it had no excuse.</summary>
-    public bool IsLong => _length >= MaxOutage;
+    /// <summary>The part of the gap in which a snapshot or a large write has advanced.</summary>
+    public TimeSpan TransferTime { get; private set; }
 
-    /// <summary>Whether the gap, which has just ended, violates the guarantee.</summary>
-    public bool IsViolation
-    {
-        get
-        {
-            var roundTrips = world.Leader?.Replica!.Raft.Term == _firstTerm ? 0 : MaxFailoverRoundTrips;
-            var latency = TimeSpan.FromMilliseconds(roundTrips * 2 * world.Network.MaxDelayMs);
-            return _outage - _flappingTime >= MaxOutage + latency;
-        }
-    }
+    /// <summary>Whether the gap exceeds the formula, unless a faulty leader excuses it.</summary>
+    public bool IsLong => _length - TransferTime > Bound;
 
-    /// <summary>Notes that a node is back after a pause or a failure of its network.</summary>
-    /// <remarks>A leader that returns before an election restarts the timeouts of its followers.</remarks>
-    public void OnReturn(Machine machine, TimeSpan absence)
-    {
-        if (machine == world.Leader && absence < world.Options.Timeouts.Election + RaftTimeouts.Heartbeat)
-        {
-            _flappingTime = TimeSpans.Min(_outage, _maxFlappingTime);
-            _slowLeaderTime = TimeSpan.Zero; // A slow leader has done none of its fsyncs while it was paused.
-        }
-    }
+    /// <summary>Whether the gap violates Availability.</summary>
+    public bool IsViolation => _length - TransferTime - TimeSpans.Min(_faultyLeaderTime, YieldTime) > Bound;
 
-    /// <summary>Adds an interval in which no write has succeeded.</summary>
-    /// <param name="isQuorumBlocked">Whether a quorum node was in an earlier pause or fsync, or had no vote.</param>
-    /// <param name="isExcused">Whether the quorum had to wait for a snapshot or a large write.</param>
-    public void Extend(TimeSpan interval, bool isQuorumBlocked, bool isExcused)
+    // Rule 13: the followers' reports expire, and the leader's quorum must then stay poor for a while.
+    private TimeSpan YieldTime =>
+        world.Options.Timeouts.Yield + TimeSpans.Max(world.Options.WriteTimeout, 2 * world.Options.Timeouts.Yield);
+
+    // The formula: T + 5 s + 10 × (round trip + fsync), and the simulated lag of the write that succeeds.
+    private TimeSpan Bound => world.Options.Timeouts.Election
+        + ElectionWaits
+        + (MaxSteps * TimeSpan.FromMilliseconds((2 * world.Network.MaxDelayMs) + world.MaxSyncMs))
+        + TimeSpan.FromMilliseconds(world.Leader?.Replica!.Raft.LatestSettings?.MaxDelayMs ?? 0);
+
+    /// <summary>Adds a poll in which no write has succeeded.</summary>
+    /// <param name="hasCommit">Whether an entry has been committed in it.</param>
+    public void Extend(TimeSpan interval, bool hasCommit)
     {
         _length += interval;
-        if (isQuorumBlocked)
+
+        // Other writes can have to wait for a large one, for as long as its fragments advance (Rule 18).
+        var awaitsLargeWrite = hasCommit && world.Leader?.Replica!.IsPausedForLargeWrite == true;
+        if (GetAwaitedReceivers().Count(TryAllowSnapshot) > 0 || awaitsLargeWrite)
         {
-            return; // A slow leader cannot tell yet that another node would be faster.
+            TransferTime += interval;
+        }
+        else if (core.Outside.Exists(machine => machine.IsLeader && IsHeard(machine, interval)))
+        {
+            _faultyLeaderTime = _length - TransferTime;
+        }
+    }
+
+    /// <summary>Returns the core's voters whose snapshots advance, if the rest is too small for W or S.</summary>
+    public List<Peer> GetAwaitedReceivers()
+    {
+        if (world.Leader is not { Replica.Raft: var raft } leader)
+        {
+            return [];
         }
 
-        var maxSlowLeaderTime = MaxSlowLeaderSyncs * world.Options.Timeouts.Yield; // A longer fsync counts as a hang.
-        if (world.Leader?.SyncTime is { } syncTime
-            && _slowLeaderTime < MaxSlowLeaderSyncs * syncTime
-            && _slowLeaderTime < maxSlowLeaderTime)
-        {
-            _slowLeaderTime += interval;
-        }
-        else if (!isExcused)
-        {
-            _outage += interval;
-        }
+        var config = new ExpectedConfig(raft.Members);
+        var voters = core.Nodes.ConvertAll(machine => machine.Name).FindAll(config.IsVoter);
+
+        // One of the ready nodes leads, or could in place of a leader outside the core.
+        var ready = voters.FindAll(name => raft.FindPeer(name) is not { SnapshotIndex: not 0 });
+        var writeQuorum = Math.Max(raft.Settings?.WriteQuorum ?? 0, raft.LatestSettings!.WriteQuorum);
+        var shortHalves = config.Halves.Where(half =>
+            ready.Count <= writeQuorum || half.Count(ready.Contains) <= ExpectedConfig.GetTolerance(half.Length));
+        var awaited = shortHalves.SelectMany(half => half).Intersect(voters).ToList();
+        return snapshots.GetReceivers(leader).FindAll(peer => awaited.Contains(peer.Id));
+    }
+
+    // The network is asked, and not the followers, whose timeout is under test.
+    private bool IsHeard(Machine leader, TimeSpan interval) =>
+        core.Nodes.Exists(machine => world.Network.GetSilence(leader.Name, machine.Name) <= interval);
+
+    // Each snapshot that is installed changes the last index.
+    private bool TryAllowSnapshot(Peer receiver)
+    {
+        _snapshots.Add((receiver.Id, world.GetMachine(receiver.Id).Replica?.Raft.LastIndex));
+        return _snapshots.Count(snapshot => snapshot.Receiver == receiver.Id) <= MaxSnapshotsPerNode;
     }
 }

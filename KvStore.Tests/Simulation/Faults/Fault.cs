@@ -34,7 +34,7 @@ internal enum Fault
     SlowSync,
 
     /// <summary>
-    /// The run has a <see cref="LivenessPhase"/>, which injects one fault of this kind for each node outside its core.
+    /// The run has a <see cref="LivenessCheck"/>, and one fault of this kind for each node outside its core.
     /// </summary>
     Permanent,
 

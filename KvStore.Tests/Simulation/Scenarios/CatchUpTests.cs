@@ -149,26 +149,11 @@ public sealed class CatchUpTests
         var cluster = CreateCluster(keyCount: 40, Limits);
         cluster.RestartWithEmptyDisk(Follower);
         cluster.WaitUntil(() => cluster.GetRaft("leader").FindPeer(Follower)!.SnapshotIndex > 0);
-        var phase = new LivenessPhase(cluster.World, new FaultInjector(cluster.World));
+        var core = new HealthyCore(cluster.World, [.. outside.Split(' ').Select(cluster.World.GetMachine)]);
 
-        var awaited = phase.GetAwaitedReceivers([.. outside.Split(' ').Select(cluster.World.GetMachine)]);
+        var awaited = new WriteGap(cluster.World, core, new SnapshotProgress(cluster.World)).GetAwaitedReceivers();
 
         Assert.Equal(isExcused, awaited.Count > 0);
-    }
-
-    // An election needs four of the six votes, and a leader two followers.
-    [Theory]
-    [InlineData("leader", false)]
-    [InlineData("leader follower5", true)]
-    [InlineData("follower4 follower5", false)]
-    [InlineData("follower3 follower4 follower5", true)]
-    public void The_liveness_check_excuses_a_lost_vote_only_if_the_core_needs_it(string outside, bool isExcused)
-    {
-        var cluster = CreateCluster(keyCount: 1, Limits);
-        cluster.RestartWithEmptyDisk(Follower);
-        var phase = new LivenessPhase(cluster.World, new FaultInjector(cluster.World));
-
-        Assert.Equal(isExcused, phase.NeedsLostVote([.. outside.Split(' ').Select(cluster.World.GetMachine)]));
     }
 
     private static int CountEntries(RaftStatus node) => (int)(node.LastIndex - node.FirstIndex + 1);

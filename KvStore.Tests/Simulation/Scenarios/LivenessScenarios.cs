@@ -6,7 +6,21 @@ internal static class LivenessScenarios
     public static void LoseLeaderForGood(Scenario cluster)
     {
         cluster.Crash("leader");
-        CreatePhase(cluster).RequireProgress(outside: [cluster.World.GetMachine("leader")]);
+        CreateCheck(cluster, outside: "leader").RequireProgress();
+    }
+
+    public static void FreezeLeaderForGood(Scenario cluster)
+    {
+        cluster.World.GetMachine("leader").Pause(TimeSpan.FromHours(1));
+        CreateCheck(cluster, outside: "leader").RequireProgress();
+    }
+
+    /// <summary>The leader reaches a majority, but entries get through to too few followers for its writes.</summary>
+    public static void LeaveLeaderWithPoorQuorum(Scenario cluster)
+    {
+        cluster.World.Network.Filter = (from, to, message) =>
+            from != "leader" || to is "follower1" or "follower2" || message is not AppendEntries { Count: > 0 };
+        CreateCheck(cluster, outside: "leader").RequireProgress();
     }
 
     /// <summary>Needs three nodes. follower2 is lost before the new store of follower1 has been promoted.</summary>
@@ -18,7 +32,7 @@ internal static class LivenessScenarios
         rebuilt.Replica!.Health.ReportDamage("Damaged.");
         cluster.WaitUntil(() => rebuilt.IsAwaitingPromotion);
 
-        CreatePhase(cluster).RemoveAsLost(outside: [cluster.World.GetMachine("follower2")]);
+        CreateCheck(cluster, outside: "follower2").RequireRemoval();
     }
 
     public static void LoseSnapshotChunk(Scenario cluster) => LoseSnapshotChunks(cluster, lostCount: 1);
@@ -43,5 +57,6 @@ internal static class LivenessScenarios
         return cluster.World.Time.Now - startedAt;
     }
 
-    private static LivenessPhase CreatePhase(Scenario cluster) => new(cluster.World, new FaultInjector(cluster.World));
+    private static LivenessCheck CreateCheck(Scenario cluster, string outside) =>
+        new(cluster.World, new HealthyCore(cluster.World, [cluster.World.GetMachine(outside)]));
 }

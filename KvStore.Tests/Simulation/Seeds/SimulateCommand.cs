@@ -10,7 +10,7 @@ internal sealed class SimulateCommand(SimulateOptions options)
     private readonly SimulationCounts _totals = new();
     private readonly SimulationCounts _seedsByEvent = new(); // The number of seeds in which each event occurred.
     private readonly List<(SimulationPlan Plan, SimulationResult Result)> _failures = [];
-    private readonly List<(TimeSpan Length, int Seed)> _outages = []; // The longest of each liveness phase.
+    private readonly Outages _outages = new(); // The longest of each liveness phase.
     private volatile bool _isStopping;
     private long _completedCount;
     private long _committedEntries;
@@ -76,7 +76,7 @@ internal sealed class SimulateCommand(SimulateOptions options)
             _failures.ForEach(failure => PrintShrunk(failure.Plan, failure.Result));
         }
 
-        PrintOutages();
+        Console.WriteLine(_outages);
         Console.WriteLine(summary);
         return _failures.Count == 0;
     }
@@ -119,11 +119,7 @@ internal sealed class SimulateCommand(SimulateOptions options)
 
     private void Record(int seed, SimulationResult result)
     {
-        if (result.LongestOutage is { } outage)
-        {
-            _outages.Add((outage, seed));
-        }
-
+        _outages.Add(seed, result);
         _completedCount++;
         _committedEntries += result.CommittedEntries;
         _simulatedTime += result.Duration;
@@ -143,23 +139,6 @@ internal sealed class SimulateCommand(SimulateOptions options)
         {
             Console.WriteLine($"{name,-44}{_totals.Get(name),14}{_seedsByEvent.Get(name),10}");
         }
-    }
-
-    private void PrintOutages()
-    {
-        if (_outages.Count == 0)
-        {
-            return;
-        }
-
-        _outages.Sort();
-        Console.WriteLine(
-            $"The longest outage in each of {_outages.Count} liveness phases, without any allowance: "
-            + $"median {GetPercentile(50):0.0} s, p90 {GetPercentile(90):0.0} s, p99 {GetPercentile(99):0.0} s, "
-            + $"maximum {GetPercentile(100):0.0} s (seed {_outages[^1].Seed}).");
-
-        double GetPercentile(int percent) =>
-            _outages[(int)Math.Ceiling(_outages.Count * percent / 100.0) - 1].Length.TotalSeconds;
     }
 
     private void PrintShrunk(SimulationPlan plan, SimulationResult result)

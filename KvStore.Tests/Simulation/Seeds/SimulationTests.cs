@@ -122,6 +122,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
     public void All_guarantees_hold_for_a_fixed_range_of_seeds()
     {
         var counts = new SimulationCounts();
+        var outages = new Outages();
         var failures = new List<string>();
         foreach (var seeds in Enumerable.Range(1, MaxSeeds).Chunk(SeedsPerRound))
         {
@@ -133,8 +134,13 @@ public sealed class SimulationTests(ITestOutputHelper output)
             }
         }
 
-        output.WriteLine($"{counts}");
+        output.WriteLine($"{counts}{Environment.NewLine}{outages}");
         Assert.All(RequiredEvents, name => Assert.True(counts.Get(name) > 0, $"No '{name}' in {MaxSeeds} seeds."));
+
+        // The bound of Availability is for the worst case, so it would not notice that all failovers became slower.
+        Assert.InRange(outages.GetPercentile(50), 0, 2);
+        Assert.InRange(outages.GetPercentile(90), 0, 6);
+        Assert.InRange(outages.GetPercentile(100), 0, 20);
 
         void RunSeed(int seed)
         {
@@ -142,6 +148,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
             lock (counts)
             {
                 counts.Add(result.Counts);
+                outages.Add(seed, result);
                 if (result.Failure is not null)
                 {
                     var replayCommand = SimulateCommand.FormatReplayCommand(SimulationPlan.Create(seed));

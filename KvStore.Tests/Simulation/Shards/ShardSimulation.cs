@@ -118,22 +118,22 @@ internal sealed class ShardSimulation(List<World> shards)
     {
         injectors.ForEach(injector => injector.RepairAll());
         shards.ForEach(Simulation.Heal);
-        var phases = shards.Zip(injectors, (shard, injector) => new LivenessPhase(shard, injector)).ToList();
-        var outside = phases.ConvertAll(phase => phase.Start(plan));
+        var faults = shards.Zip(injectors, (shard, injector) => new PermanentFaults(shard, injector)).ToList();
+        var cores = shards.Zip(faults, (shard, own) => own.Start(plan) ?? new HealthyCore(shard, [])).ToList();
         var stopAt = _world.Time.Now + LivenessWorkloadDuration;
         WaitForMoves("Availability: with a healthy quorum in each shard", () =>
         {
-            foreach (var (shard, phase) in shards.Zip(phases))
+            foreach (var (shard, core) in shards.Zip(cores))
             {
                 shard.IsStopping = _world.Time.Now >= stopAt;
                 shard.Machines.FindAll(node => node.IsLeader)
-                    .ForEach(leader => phase.TryLowerUnreachableWriteQuorum(leader));
+                    .ForEach(leader => core.TryLowerUnreachableWriteQuorum(leader));
             }
 
-            var isHealthy = !phases.Zip(outside).Any(pair => pair.First.HasCoreLostStore(pair.Second));
+            var isHealthy = !cores.Exists(core => core.HasLostStore);
             return !_world.IsStopping ? "the operator goes on" : isHealthy ? findUnfinished() : null;
         });
-        phases.ForEach(phase => phase.End());
+        faults.ForEach(own => own.End());
     }
 
     // A move can need the repairs of an operator, and keeps the logs from settling.

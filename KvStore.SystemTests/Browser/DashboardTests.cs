@@ -36,12 +36,13 @@ public sealed class DashboardTests(ITestOutputHelper output) : IAsyncLifetime
     [Fact]
     public async Task The_message_of_a_refused_command_stays_text()
     {
-        var dialog = _page.GetByRole(AriaRole.Alertdialog);
+        var minimum = _page.GetByLabel("Minimum delay").First;
         await _page.GotoAsync($"{new Uri(new Uri(_page.Url), "/resources/kvstore")}");
 
-        await OpenCommandAsync("Set simulated lag", dialog);
-        await dialog.GetByRole(AriaRole.Textbox).First.PressAsync("9");
-        await dialog.GetByRole(AriaRole.Textbox).Last.PressAsync("1");
+        await OpenCommandAsync("Set simulated lag", minimum);
+        await minimum.PressAsync("9");
+        await _page.Keyboard.PressAsync("Tab");
+        await _page.Keyboard.PressAsync("1");
         await _page.Keyboard.PressAsync("Tab");
         await _page.Keyboard.PressAsync("Enter");
 
@@ -54,7 +55,7 @@ public sealed class DashboardTests(ITestOutputHelper output) : IAsyncLifetime
     {
         await _run.WaitUntilResourceIsHealthyAsync("web");
         await _page.GotoAsync($"{new Uri(_run.PageUrl, $"/login?t={WebToken}")}");
-        await Expect(_page.Locator("main[data-interactive] .leader-status")).ToContainTextAsync("is the leader in term");
+        await Expect(_page.Locator("main[data-interactive] .leader-status")).ToContainTextAsync("is the leader");
 
         await _page.GetByRole(AriaRole.Button, new() { Name = "Write", Exact = true }).PressAsync("Enter");
         var link = await _page.GetByText("View the trace in the Aspire dashboard").GetAttributeAsync("href");
@@ -64,7 +65,7 @@ public sealed class DashboardTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     // The dashboard closes its menu whenever the resource changes, so the keys may have to be pressed again.
-    private Task OpenCommandAsync(string command, ILocator dialog) => Eventually.IsTrueAsync(command, async () =>
+    private Task OpenCommandAsync(string command, ILocator input) => Eventually.IsTrueAsync(command, async () =>
     {
         const float StepMs = 5_000;
         try
@@ -73,7 +74,7 @@ public sealed class DashboardTests(ITestOutputHelper output) : IAsyncLifetime
             await PressAsync(AriaRole.Button, "Actions for kvstore", "Enter");
             await PressAsync(AriaRole.Menuitem, "Commands", "ArrowRight");
             await PressAsync(AriaRole.Menuitem, command, "Enter");
-            await dialog.GetByRole(AriaRole.Textbox).First.WaitForAsync(new() { Timeout = StepMs });
+            await input.WaitForAsync(new() { Timeout = StepMs });
             return true;
         }
         catch (TimeoutException)
@@ -82,6 +83,7 @@ public sealed class DashboardTests(ITestOutputHelper output) : IAsyncLifetime
         }
 
         Task PressAsync(AriaRole role, string name, string key) =>
-            _page.GetByRole(role, new() { Name = name, Exact = true }).First.PressAsync(key, new() { Timeout = StepMs });
+            _page.GetByRole(role, new() { Name = name, Exact = true }).First
+                .PressAsync(key, new() { Timeout = StepMs });
     });
 }

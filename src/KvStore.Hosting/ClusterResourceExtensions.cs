@@ -88,8 +88,6 @@ internal static class ClusterResourceExtensions
     internal static void AddPage(this IResourceBuilder<KvStoreResource> cluster)
     {
         var builder = cluster.ApplicationBuilder;
-        var isPublishMode = builder.ExecutionContext.IsPublishMode;
-        var dashboardUrl = isPublishMode ? null : ClusterAnnouncer.GetDashboardUrl(builder.Configuration);
         var token = builder.AddGeneratedSecret($"{cluster.Resource.Prefix}web-token");
         var page = new KvStorePageResource(cluster.Resource, token, Programs.Directory);
         cluster.Resource.Page = page;
@@ -97,7 +95,13 @@ internal static class ClusterResourceExtensions
             .WithIconName("WindowDatabase")
             .WithHttpHealthCheck("/alive")
             .WithPageCommands()
-            .WithEnvironment("ASPIRE_DASHBOARD_URL", dashboardUrl ?? "")
+            .WithEnvironment(async context =>
+            {
+                var url = context.ExecutionContext is { IsRunMode: true, Services: var services }
+                    ? await ClusterAnnouncer.GetDashboardUrlAsync(services, context.CancellationToken)
+                    : null;
+                context.EnvironmentVariables["ASPIRE_DASHBOARD_URL"] = url ?? "";
+            })
             .WithEnvironment(context => context.EnvironmentVariables["WEB_TOKEN"] = token)
             .WithEnvironment(context => AddOtherShardAddresses(cluster.Resource, context));
     }

@@ -148,6 +148,11 @@ public sealed class AppHostCluster : Cluster<NodeEndpoint>, IAsyncDisposable
             ]);
         builder.Services.AddLogging(logging =>
             logging.AddProvider(log).AddFilter<ClusterLog>((_, level) => level >= LogLevel.Information));
+        if (hasDashboard)
+        {
+            builder.Configuration["ASPIRE_INTERACTIVITY_ENABLED"] = "true"; // The commands ask for their arguments.
+        }
+
         if (otlpEndpoint is not null)
         {
             foreach (var program in builder.Resources.OfType<ExecutableResource>())

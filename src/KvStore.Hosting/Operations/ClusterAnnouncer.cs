@@ -20,8 +20,15 @@ internal sealed class ClusterAnnouncer(KvStoreResource cluster, IServiceProvider
         services.GetRequiredService<ResourceNotificationService>();
 
     /// <summary>Returns the address of the AppHost's dashboard, or null if it has none.</summary>
-    public static string? GetDashboardUrl(IConfiguration configuration) =>
-        configuration["ASPNETCORE_URLS"]?.Split(';')[0];
+    /// <remarks>The configuration would not do, because the port may be chosen at the start.</remarks>
+    public static async Task<string?> GetDashboardUrlAsync(IServiceProvider services, CancellationToken token)
+    {
+        var dashboard = services.GetRequiredService<DistributedApplicationModel>().Resources
+            .OfType<IResourceWithEndpoints>()
+            .FirstOrDefault(resource => resource.Name == "aspire-dashboard");
+        var endpoint = dashboard?.GetEndpoints().FirstOrDefault(endpoint => endpoint.EndpointName is "https" or "http");
+        return endpoint is null ? null : await endpoint.GetValueAsync(token);
+    }
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
@@ -58,7 +65,7 @@ internal sealed class ClusterAnnouncer(KvStoreResource cluster, IServiceProvider
     {
         await ready;
         var downNodes = await WaitForNodesAsync(stoppingToken);
-        var dashboard = GetDashboardUrl(_configuration);
+        var dashboard = await GetDashboardUrlAsync(services, stoppingToken);
         var token = _configuration["AppHost:BrowserToken"];
         var password = cluster.PasswordParameter;
         var hasPassword = password is not null && await password.GetValueAsync(stoppingToken) is [_, ..];

@@ -33,6 +33,25 @@ public sealed class SnapshotReceiveTests
         Assert.Equal([(1, 0), (2, 0), (2, 1)], GetStoredChunks());
     }
 
+    // The node has five committed entries, of which the snapshot's sender has only two.
+    [Theory]
+    [InlineData(5)]
+    [InlineData(4)]
+    public void A_fetched_snapshot_does_not_replace_entries_that_were_not_truncated(long lastIndexAtRequest)
+    {
+        var node = TestNodes.CreateFollower("a", Config, lastIndex: 5);
+
+        node.Receive("b", term: 2, new InstallSnapshot(Index: 10, ChunkNumber: 0, [new(1, 1), new(2, 3)], Config)
+        {
+            IsLast = true,
+            RequesterPosition = new(1, lastIndexAtRequest),
+            MatchIndex = 2,
+        });
+
+        Assert.Empty(node.FinishStep().LogChanges);
+        Assert.Equal(5, node.Status.LastIndex);
+    }
+
     [Fact]
     public void A_fetch_is_not_repeated_while_snapshot_chunks_keep_arriving()
     {

@@ -59,10 +59,14 @@ internal sealed class LogFetch(RaftState state, ElectionTimer timer, Election el
     /// <summary>Handles a snapshot chunk from a peer that has compacted the requested entries.</summary>
     public void HandleInstallSnapshot(Peer peer, InstallSnapshot chunk)
     {
-        if (chunk.ChunkNumber == 0
-            && IsStillNeeded(chunk.RequesterPosition!.Value)
-            && state.TryTruncate(chunk.MatchIndex, peer.Id))
+        if (chunk.ChunkNumber == 0)
         {
+            // A snapshot must not make entries vanish. Their truncation fails their writes, or is refused.
+            if (!IsStillNeeded(chunk.RequesterPosition!.Value) || !state.TryTruncate(chunk.MatchIndex, peer.Id))
+            {
+                return;
+            }
+
             OnLogReplaced(chunk.Terms![^1].Term, peer);
         }
 

@@ -71,7 +71,7 @@ internal sealed class FailoverWarmUp
             Execute = txn => txn.SetString(key, key, expiresAtMs: 0),
             RequiresCommit = true,
         };
-        leader.Commands.Submit(write);
+        leader.Writes.Queue.Submit(write);
         RunSteps(5);
         return (leader, write.Result);
     }

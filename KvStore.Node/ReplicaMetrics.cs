@@ -29,7 +29,7 @@ internal sealed class ReplicaMetrics(Meter meter, Replica replica)
             description: "1 if the node is in contact with a leader, or is the leader and can commit; otherwise 0.");
         meter.CreateObservableGauge(
             "kvstore.removed",
-            () => replica.Membership.Status == MemberStatus.Removed ? 1 : 0,
+            () => replica.Reporting.Membership.Status == MemberStatus.Removed ? 1 : 0,
             description: "1 if the node has been removed from the cluster, otherwise 0.");
 
         // Every kind is reported, so that a cleared alarm reads 0.
@@ -122,12 +122,12 @@ internal sealed class ReplicaMetrics(Meter meter, Replica replica)
             "Keys and groups of elements that were dropped from memory to stay within the budget.");
         meter.CreateObservableCounter(
             "kvstore.write.executions",
-            () => replica.Executor.WriteExecutions,
+            () => replica.Writes.Executor.WriteExecutions,
             "{execution}",
             "Number of executions of write commands, including re-executions.");
         meter.CreateObservableCounter(
             "kvstore.write.reexecutions",
-            () => replica.Executor.WriteReexecutions,
+            () => replica.Writes.Executor.WriteReexecutions,
             "{execution}",
             "Number of executions that were repeated because what the command had read changed.");
     }

@@ -46,12 +46,12 @@ internal static class ReplicaServices
         AddPart(replica => replica.Store);
         AddPart(replica => replica.Health);
         AddPart(replica => replica.Clock);
-        AddPart(replica => replica.Commands);
-        AddPart(replica => replica.Executor);
+        AddPart(replica => replica.Writes.Queue);
+        AddPart(replica => replica.Writes.Executor);
         AddPart(replica => replica.ReadExecutor);
         AddPart(replica => replica.ReadIndexes);
-        AddPart(replica => replica.StatusPublisher);
-        AddPart(replica => replica.Fences);
+        AddPart(replica => replica.Reporting.Publisher);
+        AddPart(replica => replica.Writes.Fences);
         AddPart(replica => replica.Quota);
         AddPart(replica => replica.Comparison);
         AddPart(replica => replica.Pacer);
@@ -107,8 +107,8 @@ internal static class ReplicaServices
         var metrics = provider.GetRequiredService<NodeMetrics>();
         replica.LogWriter.OnFsync = metrics.RecordFsync;
         replica.OnElected = metrics.RecordElection;
-        replica.Failovers.RecordTrace = NodeTracing.RecordFailover;
-        replica.Waits.OnEnded = (command, reason, duration, endedAt) =>
+        replica.Reporting.Failovers.RecordTrace = NodeTracing.RecordFailover;
+        replica.Writes.Waits.OnEnded = (command, reason, duration, endedAt) =>
         {
             metrics.RecordWait(reason, duration);
             if (command.Trace.TraceFlags.HasFlag(ActivityTraceFlags.Recorded))

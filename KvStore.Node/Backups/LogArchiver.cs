@@ -333,7 +333,7 @@ internal sealed class LogArchiver(BackupContext context, long leaderTerm) : IDis
     /// <exception cref="OperationCanceledException">The term is over; the successor decides what to skip.</exception>
     private async Task<long> GetRestartIndexAsync()
     {
-        var status = await context.QueryAsync(static replica => replica.StatusPublisher.Refresh());
+        var status = await context.QueryAsync(static replica => replica.Reporting.Publisher.Refresh());
         return status.IsLeader && status.Term == leaderTerm
             ? status.AppliedIndex
             : throw new OperationCanceledException();

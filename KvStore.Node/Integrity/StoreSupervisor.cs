@@ -119,7 +119,7 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
             : StoreState.Normal;
         store ??= NodeStore.OpenPlaceholder(options.NodeId, random);
         var isStable = previous is null || time.GetElapsedTime(_openedAt) >= StablePeriod;
-        _reopenDelay = isStable ? MinReopenDelay : Min(2 * _reopenDelay, MaxReopenDelay);
+        _reopenDelay = isStable ? MinReopenDelay : TimeSpans.Min(2 * _reopenDelay, MaxReopenDelay);
         _openedAt = time.GetTimestamp();
         _wasDamagedAtOpen = damage is not null;
         options = options with { StoreState = _state, CanRebuild = CanRebuild() };
@@ -160,8 +160,6 @@ internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProv
             _ => _state == StoreState.Placeholder && uptime >= PlaceholderPeriod,
         };
     }
-
-    private static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
 
     [LoggerMessage(4200, LogLevel.Warning, "Set the damaged store aside in the folder {Folder}, and started a rebuild")]
     private static partial void LogSetAside(ILogger logger, string folder);

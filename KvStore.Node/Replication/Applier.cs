@@ -89,9 +89,9 @@ internal sealed class Applier(
             _lastAdvance = (targetIndex, now);
         }
 
-        var isIndexing = state.IsIndexing;
+        var isInCache = state.HasEntriesInCache;
         var bulkLoad = state.BulkLoad;
-        var collectsEntries = !isIndexing || bulkLoad is BulkLoad.Rows or BulkLoad.Blobs;
+        var collectsEntries = !isInCache || bulkLoad is BulkLoad.Rows or BulkLoad.Blobs;
         var dueAt = _lastAppliedAt + (collectsEntries || state.HasBulkWrites ? BlockApplyInterval : ApplyInterval);
         if (collectsEntries)
         {
@@ -107,8 +107,8 @@ internal sealed class Applier(
         var (entryFactor, bytesPerEntry) = bulkLoad switch
         {
             BulkLoad.Blobs => (2, 2 * BytesPerEntry),
-            BulkLoad.Rows => (isIndexing ? RowWindowFactor : UnindexedWindowFactor, RowWindowFactor * BytesPerEntry),
-            _ => isIndexing ? (1, BytesPerEntry) : (UnindexedWindowFactor, 2 * BytesPerEntry),
+            BulkLoad.Rows => (isInCache ? RowWindowFactor : UnindexedWindowFactor, RowWindowFactor * BytesPerEntry),
+            _ => isInCache ? (1, BytesPerEntry) : (UnindexedWindowFactor, 2 * BytesPerEntry),
         };
         var weightedBacklog = Math.Max(backlog / entryFactor, state.UnappliedBytes / bytesPerEntry);
         if (bulkLoad == BulkLoad.Rows)
@@ -179,11 +179,12 @@ internal sealed class Applier(
         {
             _indexesUntil = now + options.IdleCacheRetention;
         }
-        else if (_hasStoppedIndexing && state.IsIndexing)
+        else if (_hasStoppedIndexing && state.HasEntriesInCache)
         {
             _indexesUntil = now + options.MinIndexingTime;
         }
 
-        _hasStoppedIndexing = !state.IsIndexing || (isFollower && now >= _indexesUntil && state.TryStopIndexing());
+        _hasStoppedIndexing = !state.HasEntriesInCache
+            || (isFollower && now >= _indexesUntil && state.TryStopIndexing());
     }
 }

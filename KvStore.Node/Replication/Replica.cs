@@ -1,13 +1,13 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.ExceptionServices;
 using KvStore.Node.Configuration;
-using KvStore.Node.ExactlyOnce;
 using KvStore.Node.Execution;
 using KvStore.Node.Integrity;
 using KvStore.Node.Runtime;
 using KvStore.Node.Telemetry;
 using KvStore.Search;
 using KvStore.Storage;
+using static KvStore.Raft.TimeSpans;
 
 namespace KvStore.Node.Replication;
 
@@ -28,14 +28,8 @@ internal sealed class Replica
     private readonly IPeerNetwork _network;
     private readonly TimeProvider _time;
     private readonly ILogger _log;
-    private readonly CommandScheduler _scheduler;
-    private readonly PipelineTurns _turns;
-    private readonly WriteAdmission _admission;
-    private readonly Proposer _proposer;
-    private readonly PendingWrites _writes;
     private readonly PendingReads _reads;
     private readonly Applier _applier;
-    private readonly ClockStepper _clockStepper;
     private readonly ReplicaInbox _inbox;
     private Thread? _iteratingThread; // Null between iterations.
     private TimeSpan _nextDeadline; // Of all but the read indexes, whose timer also moves between iterations.
@@ -67,53 +61,31 @@ internal sealed class Replica
         var runner = new CommandRunner(Clock, threads, options.MaxCommandTime);
         Pacer = new BackgroundPacer(time);
         store.ObserveLoad(() => Pacer.IsBusy);
-        Commands = new CommandQueue(options.Limits, store.State.LogTail, Pacer, Clock, time, threads);
-        Executor = new CommandExecutor(store.State.LogTail, runner, Clock, log);
-        Expiration = new ExpirationSweeper(store, Commands, Clock);
-        IndexBuilds = new IndexBuildDriver(store.State.LogTail, Commands, Clock);
         Search = new SearchEngine(store.State.Visible, time) { BuildLimits = options.IndexBuildLimits };
         store.State.Indexer = Search;
-        _clockStepper = new ClockStepper(Raft, store.State.LogTail, Commands, log);
-        _writes = new PendingWrites(Raft, Commands, Statistics);
-        _reads = new PendingReads(RaftNode, options.WriteTimeout);
-        Waits = new WriteWaits(time);
-        _turns = new PipelineTurns(Clock);
-        _scheduler = new CommandScheduler(
-            Commands, Executor, runner, _turns, Waits, Clock, threads, options.MaxCommandTime);
-        Policies = new ReplicaPolicies(options, store, RaftNode, network, Alarms);
-        var appender = new LogAppender(options, store, RaftNode, Commands.Blocked, _writes, Clock);
-        Fences = new AttemptFences(Raft, Clock);
-        Failovers = new FailoverRecorder(options.NodeId, Raft, Clock, time);
-        Recovery = new SessionRecovery(store, Raft, Fences, _reads, Clock, _inbox.RunOnWorker)
-        {
-            OnRecoveredAfterFailover = Failovers.OnSessionRecovered,
-        };
         store.State.DefaultEviction = options.Eviction;
-        Evictor = new Evictor(store.State, Raft, Commands, Quota, Clock, _inbox.RunOnWorker, log);
-        var largeWrites = new LargeWrites(options, Raft, Commands, _scheduler, appender, Clock);
-        _admission = new WriteAdmission(
-            options, store, Raft, Commands, _scheduler, largeWrites, _reads, Fences, Policies, Evictor, Clock);
-        _proposer = new Proposer(
-            options, Raft, Commands, _scheduler, _turns, Executor, appender, _reads, _admission, largeWrites, Pacer,
-            Clock);
-        Comparison = new StateComparison(
-            options, store, Raft, Clock, Pacer, network, _inbox.RunOnWorker, health, Alarms, log);
-        Membership = new MembershipPublisher(options.NodeId, Raft, network);
-        CatchUp = new CatchUpTracker(Raft);
+        Policies = new ReplicaPolicies(options, store, RaftNode, network, Alarms);
         Sender = new MessageSender(options.Limits, store, Raft, Statistics, network, _inbox.RunOnWorker);
-        var diagnosis = new ClusterDiagnosis(Raft, network, Sender.GetSnapshotProgress);
-        StatusPublisher = new StatusPublisher(options, store, Raft, Membership, diagnosis, Clock, time, log);
-        Reads = new ReadCoordinator(store, Raft, _reads, StatusPublisher, Clock, threads);
-        ReadIndexServer = new ReadIndexServer(RaftNode, store.State, _reads, Reads, _scheduler, network, Clock);
+        Reporting = new StatusReporting(options, store, Raft, Statistics, Sender, network, Clock, time, log);
+        _reads = new PendingReads(RaftNode, options.WriteTimeout);
+        Writes = new WritePath(
+            options, store, RaftNode, Policies, _reads, Statistics, Reporting.Failovers, runner, Pacer, _inbox, threads,
+            Clock, time, log);
+
+        Reads = new ReadCoordinator(store, Raft, _reads, Reporting.Publisher, Clock, threads);
+        ReadIndexServer = new ReadIndexServer(RaftNode, store.State, _reads, Reads, Writes.Scheduler, network, Clock);
         ReadIndexes = new ReadIndexClient(options, RaftNode, ReadIndexServer, network, threads, Clock, random);
         ReadExecutor = new ReadExecutor(
-            store.State, Reads, ReadIndexes, runner, _scheduler, Pacer, Clock, action => Post(_ => action()));
+            store.State, Reads, ReadIndexes, runner, Writes.Scheduler, Pacer, Clock, action => Post(_ => action()));
+
+        Comparison = new StateComparison(
+            options, store, Raft, Clock, Pacer, network, _inbox.RunOnWorker, health, Alarms, log);
         Views = new StoreViews(options.NodeId, store, Raft, Clock, health);
-        LogWriter = new LogWriter(store, _writes, Statistics, Comparison.Hasher, Clock, time);
+        LogWriter = new LogWriter(store, Writes.Pending, Statistics, Comparison.Hasher, Clock, time);
         _applier = new Applier(
             options, store.State, RaftNode, Policies.Disk, Comparison.Hasher, Clock, random, _inbox.RunOnWorker);
         Tick();
-        PublishMembers();
+        Reporting.PublishMembers();
         health.Damaged += threads.Wake;
         store.OnCorruption = e => health.ReportDamage(e.Message);
         if (health.Failure is not null)
@@ -141,19 +113,14 @@ internal sealed class Replica
     /// node can neither answer a read nor authenticate a user. Once gone, a reason returns only if the node is removed
     /// from the cluster, or has yet to join a recovered one. Thread-safe.
     /// </summary>
-    public string? Unavailability => Health.Unavailability ?? Membership.Problem;
+    public string? Unavailability => Health.Unavailability ?? Reporting.Membership.Problem;
 
-    /// <inheritdoc cref="Proposer.LargeExportBytes"/>
-    public long LargeExportBytes => _proposer.LargeExportBytes;
+    public WritePath Writes { get; }
 
-    public MembershipPublisher Membership { get; }
-
-    public CatchUpTracker CatchUp { get; }
-
-    public StatusPublisher StatusPublisher { get; }
+    public StatusReporting Reporting { get; }
 
     /// <inheritdoc cref="StatusPublisher.Current"/>
-    public ReplicaStatus Status => StatusPublisher.Current;
+    public ReplicaStatus Status => Reporting.Publisher.Current;
 
     public ReadCoordinator Reads { get; }
 
@@ -173,39 +140,13 @@ internal sealed class Replica
     /// <summary>The node's alarms. Thread-safe.</summary>
     public Alarms Alarms { get; }
 
-    /// <summary>Runs the commands, and counts that.</summary>
-    public CommandExecutor Executor { get; }
-
-    /// <summary>The entry point for writes: the commands that are waiting for the loop.</summary>
-    public CommandQueue Commands { get; }
-
-    /// <summary>The attempts of proxies that may no longer write.</summary>
-    public AttemptFences Fences { get; }
-
-    /// <summary>Finds the replies that a proxy has lost with a leader or a connection.</summary>
-    public SessionRecovery Recovery { get; }
-
-    /// <summary>The steps of the last failover to this node.</summary>
-    public FailoverRecorder Failovers { get; }
-
     /// <summary>The decisions that Raft leaves to its driver.</summary>
     public ReplicaPolicies Policies { get; }
 
     /// <summary>The node's quota, with its latest measurement of the disk.</summary>
     public DiskQuota Quota => Policies.Quota;
 
-    /// <inheritdoc cref="CommandScheduler.IsPaused"/>
-    public bool IsPausedForLargeWrite => _scheduler.IsPaused;
-
-    /// <summary>The sweeper of expired keys, which the owner of the loop calls periodically.</summary>
-    public ExpirationSweeper Expiration { get; }
-
-    public IndexBuildDriver IndexBuilds { get; }
-
     public SearchEngine Search { get; }
-
-    /// <summary>Keeps the databases within their limits while this node leads.</summary>
-    public Evictor Evictor { get; }
 
     /// <summary>This node's part in comparing the nodes' state machines.</summary>
     public StateComparison Comparison { get; }
@@ -215,9 +156,6 @@ internal sealed class Replica
 
     /// <summary>Slows background work down while clients need the node. Thread-safe.</summary>
     public BackgroundPacer Pacer { get; }
-
-    /// <summary>For how long writes wait before they are logged, and why.</summary>
-    public WriteWaits Waits { get; }
 
     /// <summary>The cluster time, in milliseconds. Thread-safe.</summary>
     public long NowMs => Clock.NowMs;
@@ -311,14 +249,14 @@ internal sealed class Replica
     public void CancelBlocking(PendingCommand command)
     {
         CheckOnLoop();
-        _proposer.CancelBlocking(command);
+        Writes.Proposer.CancelBlocking(command);
     }
 
     /// <summary>Ends a command's wait for its proxy or its client.</summary>
     public void EndWait(PendingCommand command)
     {
         CheckOnLoop();
-        _scheduler.Release(command.Wait.Reason, held => held == command);
+        Writes.Scheduler.Release(command.Wait.Reason, held => held == command);
     }
 
     /// <summary>Tells the peers that this node is about to stop, and makes a leader hand over.</summary>
@@ -333,13 +271,10 @@ internal sealed class Replica
     public void Stop()
     {
         CheckOnLoop();
-        _proposer.Stop(WriteResult.Rejected.Stopping);
-        _writes.CompleteAllAsUnknown("The node is stopping.");
+        Writes.Stop(WriteResult.Rejected.Stopping);
         _reads.Stop();
         ReadIndexes.Stop();
     }
-
-    private static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
 
     private TimeSpan RunStep()
     {
@@ -348,21 +283,8 @@ internal sealed class Replica
         Tick();
         RaftNode.SetApplyBehind(_applier.IsBehind);
         Reads.StartConfirmation();
+        Writes.ProposeIfAllowed();
 
-        var mayDelayBatch = _scheduler.QueueWait == WaitReason.None
-            && !_turns.HasYielded
-            && _admission is { HasApplyBacklog: false, NextTimer: null };
-        var batchDelay = mayDelayBatch ? Commands.GetBatchDelay(Executor.OffloadedCount) : TimeSpan.Zero;
-        var wasTransferring = Raft.IsTransferringLeadership;
-        var queueWait = _admission.GetQueueWait(isCollecting: batchDelay > TimeSpan.Zero);
-        var mayPropose = queueWait == WaitReason.None;
-        if (mayPropose)
-        {
-            _proposer.ProposePending(Policies.Disk.SyncMs);
-            queueWait = _admission.HasApplyBacklog ? WaitReason.ApplyBacklog : _scheduler.QueueWait;
-        }
-
-        Waits.SetQueueWait(queueWait);
         var lastIndex = Raft.LastIndex;
         var appendedBytes = Raft.AppendedBytes;
         _inbox.DeliverMessages(this);
@@ -378,42 +300,26 @@ internal sealed class Replica
         ProcessReady(RaftNode.Ready());
         PublishHealth();
 
-        _proposer.CheckExclusiveExecution();
-        _writes.CompleteReady(Now);
+        Writes.CompleteReady();
         _reads.CompleteReady(Now);
         ReadIndexes.CompleteReady();
-        Recovery.ScanIfDue();
+        Writes.Recovery.ScanIfDue();
         Comparison.Tick();
-        _clockStepper.StepIfDue();
+        Writes.ClockStepper.StepIfDue();
         SendOutput();
 
         var untilApply = _applier.ApplyIfDue();
-        var untilStatus = StatusPublisher.PublishIfDue();
-        var hasWaitChanged = (wasTransferring && !Raft.IsTransferringLeadership)
-            || (queueWait == WaitReason.PreviousLease && !_admission.MustOutwaitPreviousLease)
-            || (queueWait == WaitReason.HeadroomReports && !Quota.IsAwaitingReports)
-            || Raft.IsApplyBehind != _applier.IsBehind;
-        if (_inbox.HasPostedActions || hasWaitChanged || (mayPropose && _proposer.HasPending))
+        var untilStatus = Reporting.Publisher.PublishIfDue();
+        if (_inbox.HasPostedActions || Writes.NeedsIteration || Raft.IsApplyBehind != _applier.IsBehind)
         {
             _nextDeadline = TimeSpan.Zero;
             return TimeSpan.Zero;
         }
 
-        var requestDeadline = Min(_scheduler.ExclusiveDeadline, Min(_writes.NextDeadline, _reads.NextDeadline));
-        var nextTimer = Min(RaftNode.NextTimer, Min(Comparison.NextTimer, Policies.Fitness.NextTimer));
         var now = Now;
-        var wait = Min(Min(nextTimer, requestDeadline) - now, Min(untilApply, untilStatus));
-        if (mayPropose && _admission.NextTimer is { } admissionTimer)
-        {
-            wait = Min(wait, admissionTimer - now);
-        }
-
-        if (batchDelay > TimeSpan.Zero)
-        {
-            wait = Min(wait, batchDelay);
-        }
-
-        _nextDeadline = now + wait;
+        var nextTimer = Min(RaftNode.NextTimer, Min(Comparison.NextTimer, Policies.Fitness.NextTimer));
+        var untilRequest = Min(Writes.GetWait(now), _reads.NextDeadline - now);
+        _nextDeadline = now + Min(Min(nextTimer - now, untilRequest), Min(untilApply, untilStatus));
         return UntilNextIteration;
     }
 
@@ -422,13 +328,13 @@ internal sealed class Replica
         _inbox.RunPostedActions(this);
         _inbox.DiscardMessages();
         Pacer.Sample();
-        _proposer.CheckExclusiveExecution();
-        _proposer.ProposePending(Policies.Disk.SyncMs); // Rejects the commands.
+        Writes.Proposer.CheckExclusiveExecution();
+        Writes.Proposer.ProposePending(Policies.Disk.SyncMs); // Rejects the commands.
         ReadIndexes.SendRequests();
         ReadIndexes.CompleteReady();
         _reads.CompleteReady(Now);
-        Commands.DispatchResults();
-        return _inbox.HasPostedActions || _proposer.HasPending ? TimeSpan.Zero : HaltedIterationInterval;
+        Writes.Queue.DispatchResults();
+        return _inbox.HasPostedActions || Writes.Proposer.HasPending ? TimeSpan.Zero : HaltedIterationInterval;
     }
 
     private void Fail(StorageException failure)
@@ -450,11 +356,10 @@ internal sealed class Replica
         RaftNode.Halt();
         UpdateClock(); // The step may have learned the cluster time.
         PublishHealth();
-        StatusPublisher.Refresh();
+        Reporting.Publisher.Refresh();
         Reads.Depose();
         ReadIndexes.ObserveTerm();
-        _proposer.Stop(WriteResult.Rejected.Stopping with { Reason = reason });
-        _writes.CompleteAllAsUnknown(reason);
+        Writes.Stop(WriteResult.Rejected.Stopping with { Reason = reason });
         Sender.CloseSnapshots();
         _network.DisconnectPeers();
     }
@@ -463,8 +368,8 @@ internal sealed class Replica
     {
         if (Health.Update(RaftNode, Alarms))
         {
-            StatusPublisher.StoreProblem = Health.Problem;
-            StatusPublisher.Refresh();
+            Reporting.Publisher.StoreProblem = Health.Problem;
+            Reporting.Publisher.Refresh();
         }
     }
 
@@ -480,21 +385,21 @@ internal sealed class Replica
             LogWriter.ProcessLogChange(change);
             if (change is LogChange.InstallChunk)
             {
-                CatchUp.OnSnapshotChunk();
+                Reporting.CatchUp.OnSnapshotChunk();
             }
         }
 
         // Peers redirect their clients as soon as they learn of a new leader, so its status must be published first.
         Reads.PublishLeaderReads(ready);
-        PublishMembers();
-        StatusPublisher.PublishIfDue();
+        Reporting.PublishMembers();
+        Reporting.Publisher.PublishIfDue();
 
         if (ready.FirstIndex is { } firstIndex)
         {
             Store.Log.Compact(firstIndex);
         }
 
-        HandleFollowerProgress(ready.ProgressUpdates);
+        Writes.OnFollowerProgress(ready.ProgressUpdates);
         _reads.CompleteLinearizable(Now);
         foreach (var request in ready.SendRequests)
         {
@@ -517,15 +422,13 @@ internal sealed class Replica
         RaftNode.Advance(fsyncTime ?? TimeSpan.Zero);
         Policies.AfterAdvance(fsyncTime, Now);
         Reads.PublishLeaderReads(ready); // The fsync can have advanced the commit index.
-        if (!_scheduler.IsBackdating)
+        if (!Writes.Scheduler.IsBackdating)
         {
             Reads.AdvanceSafeTime();
         }
 
         ReadIndexes.OnVisible();
-        CatchUp.Update();
-        Failovers.Update();
-        PublishMembers();
+        Reporting.OnPersisted();
         Sender.ReleaseSnapshots();
     }
 
@@ -533,52 +436,14 @@ internal sealed class Replica
     {
         foreach (var raftEvent in events)
         {
+            Reporting.OnEvent(raftEvent);
             if (raftEvent is RaftEvent.BecameLeader elected)
             {
-                StatusPublisher.OnLeaderKnown(elected.Change);
-                Failovers.OnElected(elected);
                 OnElected?.Invoke(elected.Change.Reason);
-            }
-            else if (raftEvent is RaftEvent.LeaderDiscovered discovered)
-            {
-                StatusPublisher.OnLeaderKnown(discovered.Change);
             }
 
             Policies.OnEvent(raftEvent);
             RaftEventLog.Write(_log, raftEvent);
-        }
-    }
-
-    // All updates are recorded before any write completes, so that its timeline lists every acknowledgement.
-    private void HandleFollowerProgress(ReadOnlyList<ProgressUpdate> updates)
-    {
-        if (updates.Count == 0)
-        {
-            return;
-        }
-
-        var now = _time.GetTimestamp();
-        foreach (var update in updates)
-        {
-            Statistics.OnProgress(update, now);
-        }
-
-        foreach (var update in updates)
-        {
-            if (update.IsVisible)
-            {
-                _writes.CompleteAcknowledged(update.FirstIndex, update.LastIndex);
-            }
-        }
-    }
-
-    private void PublishMembers()
-    {
-        if (Membership.Publish())
-        {
-            var voters = Raft.PeerMembers.Where(peer => peer.Role.IsVoting);
-            Statistics.Followers = [.. voters.Select(peer => peer.NodeId)];
-            StatusPublisher.Refresh();
         }
     }
 
@@ -605,6 +470,6 @@ internal sealed class Replica
     private void SendOutput()
     {
         _network.SendBuffered();
-        Commands.DispatchResults();
+        Writes.Queue.DispatchResults();
     }
 }

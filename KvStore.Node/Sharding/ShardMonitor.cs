@@ -289,7 +289,7 @@ internal sealed partial class ShardMonitor(
             Execute = txn => isEmpty = txn.TryAssignSlots(map),
             RequiresCommit = true,
         };
-        var result = await context.Replica.Commands.RunAsync(command);
+        var result = await context.Replica.Writes.Queue.RunAsync(command);
         await Task.Yield(); // The completing thread has clients' replies to send.
         if (result is WriteResult.Success && !map.IsCopy && router.LatestMap?.GetRanges(map.Self) is { } ranges)
         {

@@ -46,7 +46,8 @@ public sealed class FollowerCostTests
             bytes = Math.Min(bytes, GC.GetAllocatedBytesForCurrentThread() - before);
         }
 
-        Assert.Equal((isRead, leader.Store.State.LastIndex), (follower.State.IsIndexing, follower.State.AppliedIndex));
+        Assert.Equal(isRead, follower.State.HasEntriesInCache);
+        Assert.Equal(leader.Store.State.LastIndex, follower.State.AppliedIndex);
         Assert.InRange(bytes / (EntriesPerBatch * BatchesPerApply), 0, maxBytes);
     }
 

@@ -137,7 +137,7 @@ internal sealed class RandomHistory : IDisposable
 
             if (_random.Next(5) == 0)
             {
-                UnindexedApplyCount += IsApplying && !_store.State.IsIndexing ? 1 : 0;
+                UnindexedApplyCount += IsApplying && !_store.State.HasEntriesInCache ? 1 : 0;
                 ContinueApply();
             }
         }

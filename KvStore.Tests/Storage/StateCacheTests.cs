@@ -99,7 +99,7 @@ public sealed class StateCacheTests
                 store.State.TryStopIndexing();
                 store.State.BeginApply(slice.LastIndex, maxEntries: 10, out _)();
                 store.State.EndApply();
-                unindexedApplyCount += store.State.IsIndexing ? 0 : 1;
+                unindexedApplyCount += store.State.HasEntriesInCache ? 0 : 1;
             }
         }
     }

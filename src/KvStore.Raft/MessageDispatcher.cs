@@ -50,7 +50,7 @@ internal sealed class MessageDispatcher(
     {
         if (message.Term > state.Term)
         {
-            election.BecomeFollower(message.Term, peer.Id);
+            election.AdvanceTerm(message.Term, peer.Id);
         }
         else if (message.Term < state.Term)
         {
@@ -138,7 +138,7 @@ internal sealed class MessageDispatcher(
 
         if (state.Leader is not null)
         {
-            election.BecomeFollower(notice.Term, peer.Id);
+            election.AdvanceTerm(notice.Term, peer.Id);
         }
 
         state.Roster.OnNotMember(notice.Position);

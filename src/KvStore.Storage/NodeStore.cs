@@ -261,7 +261,7 @@ public sealed class NodeStore : IDisposable
     public Entry? ReadEntry(long index) =>
         index > State.LastIndex
             ? null
-            : (State.IsIndexing ? State.Entries.Find(index)?.Entry : null) ?? Log.ReadEntry(index);
+            : (State.HasEntriesInCache ? State.Entries.Find(index)?.Entry : null) ?? Log.ReadEntry(index);
 
     /// <summary>Opens a snapshot of the state machine at the applied index, for transfer to another node.</summary>
     /// <param name="chunkBytes">The approximate size of each chunk.</param>

@@ -162,8 +162,9 @@ internal static class ClusterEndpoints
         // Measuring a follower's lag may read the log from disk, so the replication loop only prepares the readers.
         var (status, lagReaders, lastFailover) = await loop.QueryAsync(replica =>
         {
-            var current = nodeStatus.AddStall(replica.StatusPublisher.Refresh());
-            return (current, current.Peers.Select(replica.Views.CreateLagReader).ToList(), replica.Failovers.Last);
+            var current = nodeStatus.AddStall(replica.Reporting.Publisher.Refresh());
+            var lagReaders = current.Peers.Select(replica.Views.CreateLagReader).ToList();
+            return (current, lagReaders, replica.Reporting.Failovers.Last);
         });
 
         var followers = status.Peers.Zip(

@@ -42,7 +42,7 @@ internal static class EvictionEndpoints
             Execute = txn => txn.SetEviction(changes),
             RequiresCommit = true,
         };
-        return await replica.Commands.RunAsync(command) switch
+        return await replica.Writes.Queue.RunAsync(command) switch
         {
             WriteResult.Success or WriteResult.Unchanged => Describe(replica.Store.State),
             WriteResult.Unknown unknown => WriteProblems.Unknown(unknown, session: default),

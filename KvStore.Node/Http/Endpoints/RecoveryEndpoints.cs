@@ -93,7 +93,7 @@ internal static class RecoveryEndpoints
     private static SurvivorInfo Describe(Replica replica, PeerNetwork network, NodeOptions options)
     {
         var raft = replica.Raft;
-        var status = replica.StatusPublisher.Refresh();
+        var status = replica.Reporting.Publisher.Refresh();
         var connected = raft.Peers.Where(peer => network.GetSilence(peer.Id) < options.Timeouts.Inactivity).ToList();
 
         // A removed node has stopped following the cluster, also in who may administer it.

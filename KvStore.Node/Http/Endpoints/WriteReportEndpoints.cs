@@ -34,7 +34,7 @@ internal static class WriteReportEndpoints
     private static IResult LookUpWrite(Replica replica, Caller caller, string version, long? expectedTerm)
     {
         var raft = replica.Raft;
-        var lastIndex = replica.StatusPublisher.Refresh().LastIndex;
+        var lastIndex = replica.Reporting.Publisher.Refresh().LastIndex;
         var isInteger = long.TryParse(version, NumberStyles.None, CultureInfo.InvariantCulture, out var index);
 
         // With a term, an index beyond the log can be a write that an earlier leader accepted and then lost.
@@ -138,7 +138,7 @@ internal static class WriteReportEndpoints
 
     private static WriteStatisticsInfo DescribeStatistics(Replica replica, Caller caller)
     {
-        var settings = replica.StatusPublisher.Refresh().Settings;
+        var settings = replica.Reporting.Publisher.Refresh().Settings;
         var statistics = replica.Statistics;
         var latencyByQuorum = statistics.ByQuorum
             .Select((latency, quorum) =>

@@ -577,7 +577,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         await Output.DrainAsync(drainAll: true);
         while (true)
         {
-            var woken = PrepareToWait();
+            var woken = ListenForWake();
             await Output.SendReadyAsync();
             if (!Output.IsBackedUp || IsKilled || (Relay is not null && IsCloseRequested))
             {
@@ -683,7 +683,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
     private ValueTask RunInOrderAsync(SubmittedCommand command) =>
         ExecuteInOrderAsync((_, _) => command.RunAsync(), request: default);
 
-    private Task PrepareToWait()
+    private Task ListenForWake()
     {
         var woken = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         Interlocked.Exchange(ref _wakeWhileBlocked, woken);
@@ -698,7 +698,7 @@ internal sealed class RedisConnection : IRedisCaller, IThreadPoolWorkItem, IAsyn
         var hasWaited = false;
         while (!unblocked.IsCompleted && (Subscriber is not null || Tracking is not null || Relay is not null))
         {
-            var woken = PrepareToWait();
+            var woken = ListenForWake();
 
             // In this order: a command that is still blocked gets its receipt after every entry that was committed.
             var commitIndex = Server.Status.CommitIndex;

@@ -14,14 +14,14 @@ namespace KvStore.Node.Redis;
 /// </summary>
 /// <param name="broker">Publishes the messages attached to a reply, just before the reply is written.</param>
 /// <param name="calls">Tells which command a reply that is added belongs to.</param>
-/// <param name="wakeConnection">Makes the connection write the replies that are ready. Called on any thread.</param>
+/// <param name="cancelPendingRead">Ends the wait for input, so that replies are written. Called on any thread.</param>
 internal sealed class ReplyQueue(
     PipeWriter output,
     MemoryAccount account,
     PubSubBroker broker,
     ServerStatistics statistics,
     CallRecorder calls,
-    Action wakeConnection)
+    Action cancelPendingRead)
 {
     /// <summary>
     /// The size assumed for the reply to an in-flight read, which can be far larger than the request.
@@ -207,8 +207,8 @@ internal sealed class ReplyQueue(
         DequeuedTotal++;
     }
 
-    /// <summary>Arranges to wake the connection when the oldest pending reply, if any, can be written.</summary>
-    public void WakeWhenReady()
+    /// <summary>Has the read of the client's input canceled once the oldest pending reply can be written.</summary>
+    public void CancelReadWhenReplyIsReady()
     {
         if (_awaitedNumber == DequeuedTotal || !_pending.TryPeek(out var oldest))
         {
@@ -218,11 +218,11 @@ internal sealed class ReplyQueue(
         _awaitedNumber = DequeuedTotal;
         if (oldest.Command is { } command)
         {
-            command.WhenPublished(wakeConnection);
+            command.WhenPublished(cancelPendingRead);
         }
         else
         {
-            wakeConnection();
+            cancelPendingRead();
         }
     }
 

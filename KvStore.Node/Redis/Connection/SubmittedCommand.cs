@@ -200,7 +200,7 @@ internal sealed class SubmittedCommand : PendingCommand, IPendingReply, IRelayed
     }
 
     /// <summary>Executes the command again if it is blocked, as if its key had been written. Thread-safe.</summary>
-    public void RetryIfBlocked() => _connection.Server.Loop.Post(replica => replica.Commands.Blocked.Retry(this));
+    public void RetryIfBlocked() => _connection.Server.Loop.Post(replica => replica.Writes.Queue.Blocked.Retry(this));
 
     public ValueTask<Reply> GetReplyAsync() => IsPublished && Writer is null ? new(TakeReply()) : WaitForReplyAsync();
 

@@ -23,7 +23,7 @@ internal sealed class FailoverNotifier(RedisServer server)
         {
             var (leaderId, leaderKnownAt) = await server.Loop.ReadWhenAsync(
                 HasLeaderChanged,
-                replica => (GetLeaderId(replica.Raft), replica.StatusPublisher.LeaderKnownAt),
+                replica => (GetLeaderId(replica.Raft), replica.Reporting.Publisher.LeaderKnownAt),
                 stopping);
             var previousLeaderId = _leaderId;
             _leaderId = leaderId;

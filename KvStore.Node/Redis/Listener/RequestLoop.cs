@@ -45,7 +45,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     /// <summary>Whether the client has asked to use the connection as a <see cref="Tunnel"/>.</summary>
     public bool BecomesTunnel { get; private set; }
 
-    private RelayAttachment? Relay => _stages.Relay;
+    private RelayAttachment? Attachment => _stages.Attachment;
 
     private bool AcceptsRequests => !connection.IsClosing && !connection.IsKilled;
 
@@ -70,10 +70,10 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             // The proxy sends the unanswered requests to the next leader.
         }
 
-        if (Relay is { } relay)
+        if (Attachment is { } attachment)
         {
             await WaitForScriptsAsync();
-            await relay.EndAsync(disconnectsClient: isSessionOver || connection.IsKilled);
+            await attachment.EndAsync(disconnectsClient: isSessionOver || connection.IsKilled);
         }
     }
 
@@ -92,7 +92,11 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             }
 
             await _output.SendReadyAsync();
-            PrepareToWait();
+
+            // Nobody awaits a write. Its result cancels the read below, and the next pass sends the reply above.
+            _replies.CancelReadWhenReplyIsReady();
+            _memory.UpdateSession(_requestReader.RangeBytes);
+            connection.IsIdle = !_replies.HasPending && !_output.IsBackedUp;
             var received = await _input.ReadAsync();
             var unread = received.Buffer;
             var batchBytes = unread.Length;
@@ -142,7 +146,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
                     break;
                 }
 
-                if (Relay is not null && (Relay.MustDetach || Relay.MustMoveFor(request)))
+                if (Attachment is not null && (Attachment.MustDetach || Attachment.MustMoveFor(request)))
                 {
                     await _output.DrainAsync(drainAll: true);
                     throw new LeadershipLostException();
@@ -189,13 +193,6 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     private Task WaitForScriptsAsync() =>
         connection.UnsharedScripts is { IsEmpty: false } scripts ? scripts.WaitAsync() : Task.CompletedTask;
 
-    private void PrepareToWait()
-    {
-        _replies.WakeWhenReady();
-        _memory.UpdateSession(_requestReader.RangeBytes);
-        connection.IsIdle = !_replies.HasPending && !_output.IsBackedUp;
-    }
-
     private void OnWoken(bool isInputComplete)
     {
         connection.IsIdle = false;
@@ -219,7 +216,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             return ValueTask.CompletedTask;
         }
 
-        Relay?.ForgetReceivedReplies();
+        Attachment?.ForgetReceivedReplies();
         BeginTurn();
         _server.Statistics.Add(Counter.Reads);
         return connection.IsUnauthenticated ? WaitForAdmissionAsync(batch) : ValueTask.CompletedTask;
@@ -236,7 +233,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
 
     private ValueTask ReleaseRequestAsync(long requestBytes)
     {
-        Relay?.OnRequest(requestBytes);
+        Attachment?.OnRequest(requestBytes);
         return _memory.MustUpdateCharge ? _memory.UpdateChargeAsync() : ValueTask.CompletedTask;
     }
 
@@ -317,7 +314,7 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
             connection.Multi?.OnRejected();
             _replies.Add(Reply.Error(rejection));
             _replies.EndCommand();
-            Relay?.OnRequest(_consumedBytes - _requestEnd);
+            Attachment?.OnRequest(_consumedBytes - _requestEnd);
             _requestEnd = _consumedBytes;
             await _memory.UpdateChargeAsync();
         }
@@ -342,11 +339,11 @@ internal sealed class RequestLoop(RedisConnection connection, ConnectionContext 
     {
         if (transport is TunnelStream stream && RelayHandshake.IsHandshake(request))
         {
-            _stages.Relay = RelayAttachment.TryAccept(connection, stream, request, handover);
-            if (Relay is not null)
+            _stages.Attachment = RelayAttachment.TryAccept(connection, stream, request, handover);
+            if (Attachment is not null)
             {
-                await Relay.RecoverAsync();
-                Relay.OnRequest(bytes: 0);
+                await Attachment.RecoverAsync();
+                Attachment.OnRequest(bytes: 0);
             }
 
             return true;

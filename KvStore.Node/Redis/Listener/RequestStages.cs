@@ -25,13 +25,13 @@ internal sealed class RequestStages
         LoginLimits = new LoginLimits(connection);
         if (connection.Routing is { } routing)
         {
-            var wasAccepted = () => Relay?.RepeatsAcceptedRequest == true;
+            var wasAccepted = () => Attachment?.RepeatsAcceptedRequest == true;
             _route = (command, request) => routing.Route(command, request, wasAccepted);
         }
     }
 
     /// <summary>Null if the client is connected directly.</summary>
-    public RelayAttachment? Relay { get; set; }
+    public RelayAttachment? Attachment { get; set; }
 
     public LoginLimits LoginLimits { get; }
 
@@ -45,13 +45,13 @@ internal sealed class RequestStages
         _calls.Current = null; // A rejected request does not count as a call.
         LoginLimits.OnRequest(requestBytes);
         _connection.Relay?.BeginRequest(request, requestBytes);
-        if (Relay?.TryAnswerFromReceipt(request) is { } answering)
+        if (Attachment?.TryAnswerFromReceipt(request) is { } answering)
         {
             return new ValueTask(answering);
         }
 
         var error = StartSession(readError);
-        if (error is null && (Relay?.TryHandleInternalCommand(request) == true || TryQueueInTransaction(request)))
+        if (error is null && (Attachment?.TryHandleInternalCommand(request) == true || TryQueueInTransaction(request)))
         {
             return ValueTask.CompletedTask;
         }

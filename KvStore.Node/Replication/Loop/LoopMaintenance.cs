@@ -21,7 +21,7 @@ internal sealed class LoopMaintenance(
 
     public void Start()
     {
-        replica.Evictor.IsPaused = () => pause.IsActive;
+        replica.Writes.Evictor.IsPaused = () => pause.IsActive;
         using var detached = ExecutionContext.SuppressFlow();
         _running = Task.WhenAll(Task.Run(RunAsync), Task.Run(MaintainSearchAsync));
     }
@@ -77,8 +77,8 @@ internal sealed class LoopMaintenance(
         {
             try
             {
-                var hasBacklog = !pause.IsActive && replica.Expiration.Sweep(replica.Status.IsLeader);
-                hasBacklog |= !pause.IsActive && replica.IndexBuilds.Advance(replica.Status.IsLeader);
+                var hasBacklog = !pause.IsActive && replica.Writes.Expiration.Sweep(replica.Status.IsLeader);
+                hasBacklog |= !pause.IsActive && replica.Writes.IndexBuilds.Advance(replica.Status.IsLeader);
                 if (!hasBacklog || round % (SweepInterval.Ticks / BacklogSweepInterval.Ticks) == 0)
                 {
                     replica.Store.State.FitCacheToEngine(); // It visits every file.

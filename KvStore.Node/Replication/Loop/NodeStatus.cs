@@ -23,7 +23,7 @@ internal sealed class NodeStatus(Replica replica, ReplicationLoop loop, Watchdog
     public TimeProvider HoldClock { private get; init; } = TimeProvider.System;
 
     /// <summary>Whether the node's visible state is up to date.</summary>
-    public CatchUpTracker CatchUp => replica.CatchUp;
+    public CatchUpTracker CatchUp => replica.Reporting.CatchUp;
 
     /// <summary>The most recently published status, which can be some milliseconds old.</summary>
     public ReplicaStatus Current => AddStall(replica.Status);
@@ -43,7 +43,7 @@ internal sealed class NodeStatus(Replica replica, ReplicationLoop loop, Watchdog
 
     /// <summary>Gets an up-to-date status from the loop, for a caller that must observe its own change.</summary>
     public async Task<ReplicaStatus> RefreshAsync() =>
-        AddStall(await loop.QueryAsync(static replica => replica.StatusPublisher.Refresh()));
+        AddStall(await loop.QueryAsync(static replica => replica.Reporting.Publisher.Refresh()));
 
     /// <summary>
     /// Holds a proxy's poll until there is news for it: another version of the status or, less urgently, commits on the
@@ -52,7 +52,7 @@ internal sealed class NodeStatus(Replica replica, ReplicationLoop loop, Watchdog
     /// <param name="cancellationToken">Ends the wait, without an exception.</param>
     public async Task WaitForNewsAsync(long knownVersion, CancellationToken cancellationToken)
     {
-        var changed = replica.StatusPublisher.Changed;
+        var changed = replica.Reporting.Publisher.Changed;
         var first = replica.Status;
         var interval = first.IsLeader ? CommitReportInterval : NodeInfo.MaxHoldTime;
         for (var held = TimeSpan.Zero; held < NodeInfo.MaxHoldTime && !HasNews(replica.Status); held += interval)

@@ -44,7 +44,7 @@ internal sealed class ReplicationLoop(Replica replica)
     /// <inheritdoc cref="SessionRecovery.Start" path="/param"/>
     public Task<RecoveryResult> RecoverAsync(RelayAttempt attempt, long answeredPosition) =>
         RunOnLoopAsync<RecoveryResult>((replica, complete) =>
-            replica.Recovery.Start(attempt, answeredPosition, result => complete(() => result)));
+            replica.Writes.Recovery.Start(attempt, answeredPosition, result => complete(() => result)));
 
     /// <summary>Waits until a condition is true or a timeout elapses, then evaluates a function on the loop.</summary>
     /// <param name="condition">Evaluated on the loop after each iteration.</param>

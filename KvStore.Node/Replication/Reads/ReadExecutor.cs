@@ -88,7 +88,7 @@ internal sealed class ReadExecutor(
         ref THandler handler, Transaction txn, ExecutionMode mode, out ReadTicket ticket, ReadIndex? index = null)
         where THandler : ICommandHandler
     {
-        if (mode == ExecutionMode.Inline && !state.IsIndexing)
+        if (mode == ExecutionMode.Inline && !state.HasEntriesInCache)
         {
             ticket = default;
             return ExecutionMode.ThreadPool; // Indexing takes long, and can wait for the disk.
@@ -143,19 +143,22 @@ internal sealed class ReadExecutor(
         Action<Exception> onFailed,
         ReadIndex? index = null)
     {
-        var asksLeader = consistency == ReadConsistency.Linearizable && !coordinator.BeginRead().IsLeader;
-        var read = new Read(handler, consistency, after, onFinished, onFailed)
+        var confirmation = consistency switch
         {
-            UsesIndex = asksLeader || index is not null,
-            Index = index,
+            _ when index is not null => Confirmation.ReadIndex,
+            ReadConsistency.Linearizable when coordinator.BeginRead().IsLeader => Confirmation.Quorum,
+            ReadConsistency.Linearizable => Confirmation.ReadIndex,
+            ReadConsistency.Lease => Confirmation.Lease,
+            _ => Confirmation.None,
         };
+        var read = new Read(handler, consistency, confirmation, after, onFinished, onFailed) { Index = index };
         if (consistency == ReadConsistency.Session)
         {
             AwaitSession(read);
         }
         else
         {
-            Continue(read, mode);
+            ScheduleRun(read, mode);
         }
     }
 
@@ -201,7 +204,7 @@ internal sealed class ReadExecutor(
             }
             else
             {
-                Continue(read, mode == ExecutionMode.Inline ? ExecutionMode.ThreadPool : mode);
+                ScheduleRun(read, mode == ExecutionMode.Inline ? ExecutionMode.ThreadPool : mode);
             }
         });
 
@@ -210,7 +213,7 @@ internal sealed class ReadExecutor(
         if (outcome == ReadOutcome.Ready)
         {
             read.SessionGeneration = state.Visible.Generation;
-            Continue(read, ExecutionMode.ThreadPool);
+            ScheduleRun(read, ExecutionMode.ThreadPool);
         }
         else
         {
@@ -223,7 +226,7 @@ internal sealed class ReadExecutor(
         {
             if (outcome == ReadOutcome.Ready)
             {
-                Continue(read, mode == ExecutionMode.Inline ? ExecutionMode.ThreadPool : mode);
+                ScheduleRun(read, mode == ExecutionMode.Inline ? ExecutionMode.ThreadPool : mode);
             }
             else
             {
@@ -235,9 +238,9 @@ internal sealed class ReadExecutor(
     private bool HasLostSession(Read read) =>
         read.SessionGeneration is { } generation && generation != state.Visible.Generation;
 
-    private void Continue(Read read, ExecutionMode mode)
+    private void ScheduleRun(Read read, ExecutionMode mode)
     {
-        if (read is { UsesIndex: true, Index: null })
+        if (read is { Confirmation: Confirmation.ReadIndex, Index: null })
         {
             var usesLease = read.Consistency == ReadConsistency.Lease;
             AwaitIndex(read, usesLease ? ReadIndexKind.Lease : ReadIndexKind.Quorum, mode);
@@ -246,7 +249,7 @@ internal sealed class ReadExecutor(
         {
             OutwaitPreviousLease(read, mode);
         }
-        else if (mode == ExecutionMode.Inline && state.IsIndexing)
+        else if (mode == ExecutionMode.Inline && state.HasEntriesInCache)
         {
             RunOptimistically(read, mode);
         }
@@ -267,10 +270,12 @@ internal sealed class ReadExecutor(
 
     private void RunOptimistically(Read read, ExecutionMode mode)
     {
-        var isLinearizable = read is { Consistency: ReadConsistency.Linearizable, UsesIndex: false };
-        var txn = read.UsesIndex
-            ? CreateReadIndexTransaction()
-            : CreateTransaction(isLinearizable ? state.LogTail : state.Visible);
+        var txn = read.Confirmation switch
+        {
+            Confirmation.ReadIndex => CreateReadIndexTransaction(),
+            Confirmation.Quorum => CreateTransaction(state.LogTail),
+            _ => CreateTransaction(state.Visible),
+        };
         var ticket = BeginRead(read.Index);
         txn.BeginAt(ticket.NowUs);
         if (!TryRun(read, txn, mode))
@@ -278,7 +283,7 @@ internal sealed class ReadExecutor(
             return;
         }
 
-        if (isLinearizable)
+        if (read.Confirmation == Confirmation.Quorum)
         {
             post(() => ValidateOnLoop(read, txn, mode));
         }
@@ -286,13 +291,13 @@ internal sealed class ReadExecutor(
         {
             AwaitSession(read);
         }
-        else if (read.UsesIndex || read.Consistency == ReadConsistency.Lease ? IsValid(txn, ticket) : txn.IsConsistent)
+        else if (read.Confirmation == Confirmation.None ? txn.IsConsistent : IsValid(txn, ticket))
         {
             FinishRun(read, ticket, txn);
         }
         else
         {
-            Continue(read, ExecutionPolicy.GetNextReadMode(mode, Interruption.Conflict));
+            ScheduleRun(read, ExecutionPolicy.GetNextReadMode(mode, Interruption.Conflict));
         }
     }
 
@@ -308,7 +313,7 @@ internal sealed class ReadExecutor(
         }
         else
         {
-            Continue(read, ExecutionPolicy.GetNextReadMode(mode, Interruption.Conflict));
+            ScheduleRun(read, ExecutionPolicy.GetNextReadMode(mode, Interruption.Conflict));
         }
     }
 
@@ -323,7 +328,7 @@ internal sealed class ReadExecutor(
             return;
         }
 
-        if (read.UsesIndex)
+        if (read.Confirmation == Confirmation.ReadIndex)
         {
             StartUnderIndex(read, mode);
             return;
@@ -337,8 +342,8 @@ internal sealed class ReadExecutor(
             return;
         }
 
-        var readsLogTail = read.Consistency == ReadConsistency.Linearizable
-            || (read.Consistency == ReadConsistency.Lease && ticket.IsLeader);
+        var readsLogTail = read.Confirmation == Confirmation.Quorum
+            || (read.Confirmation == Confirmation.Lease && ticket.IsLeader);
 
         // A local read may be stale. Any other disturbs a backdated command only after a run has shown that it must.
         var trustsAllExpiries = !readsLogTail
@@ -350,7 +355,7 @@ internal sealed class ReadExecutor(
             if (txn.Clock.LatestExpiryMs > safeTimeMs)
             {
                 read.HasMetUnsafeExpiry = true;
-                Continue(read, mode);
+                ScheduleRun(read, mode);
             }
             else
             {
@@ -366,7 +371,7 @@ internal sealed class ReadExecutor(
         {
             runner.Release(mode);
             read.Index = null;
-            Continue(read, mode);
+            ScheduleRun(read, mode);
             return;
         }
 
@@ -436,7 +441,7 @@ internal sealed class ReadExecutor(
     {
         if (coordinator.BeginRead().LeaderTerm != ticket.LeaderTerm)
         {
-            Continue(read, ExecutionMode.LoopCached); // The log tail that it has read may have been replaced.
+            ScheduleRun(read, ExecutionMode.LoopCached); // The log tail that it has read may have been replaced.
             return;
         }
 
@@ -453,15 +458,32 @@ internal sealed class ReadExecutor(
         }
         else if (result.Interruption is { } reason)
         {
-            Continue(read, ExecutionPolicy.GetNextReadMode(mode, reason));
+            ScheduleRun(read, ExecutionPolicy.GetNextReadMode(mode, reason));
         }
 
         return result is { Failure: null, Interruption: null };
     }
 
+    /// <summary>What shows that a read is not stale. It holds for every run, whatever the role is then.</summary>
+    private enum Confirmation
+    {
+        /// <summary>Nothing: a local read may be stale, and a session's read only waits for its position.</summary>
+        None,
+
+        /// <summary>This node's lease, if it leads.</summary>
+        Lease,
+
+        /// <summary>A round of this leader's heartbeats, after the read has run on its log tail.</summary>
+        Quorum,
+
+        /// <summary>A <see cref="Replication.ReadIndex"/> from the leader, as on a follower.</summary>
+        ReadIndex,
+    }
+
     private sealed record Read(
         Action<Transaction> Handler,
         ReadConsistency Consistency,
+        Confirmation Confirmation,
         LogPosition After,
         Action<FinishedRead> OnFinished,
         Action<Exception> OnFailed) : ICommandHandler
@@ -472,12 +494,8 @@ internal sealed class ReadExecutor(
         /// <summary>Whether a run has found something expired that a backdated command might be renewing.</summary>
         public bool HasMetUnsafeExpiry { get; set; }
 
-        /// <summary>Whether every run is under a <see cref="ReadIndex"/>, whichever role the node has then.</summary>
-        public bool UsesIndex { get; init; }
-
         /// <summary>Whether this node, if it leads, vouches for the read being linearizable.</summary>
-        public bool IsConfirmedHere =>
-            !UsesIndex && Consistency is ReadConsistency.Lease or ReadConsistency.Linearizable;
+        public bool IsConfirmedHere => Confirmation is Confirmation.Lease or Confirmation.Quorum;
 
         public ReadIndex? Index { get; set; }
 

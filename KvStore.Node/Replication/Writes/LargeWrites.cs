@@ -104,7 +104,8 @@ internal sealed class LargeWrites(
                 };
                 command.OnAnswered(result);
                 commands.Complete(command, result);
-                OnSequenced(command);
+                scheduler.OnSequenced(command);
+                EndTurn(command);
             }
 
             return;
@@ -130,17 +131,19 @@ internal sealed class LargeWrites(
         }
     }
 
-    /// <summary>Appends an ordinary write, between the fragments of the current run if there is one.</summary>
-    /// <returns>The size of the entry's data, in bytes.</returns>
-    public int Interleave(PendingCommand command, TimeSpan now)
+    /// <summary>Starts the current run over, if any, if an ordinary write is about to delete all keys.</summary>
+    public void RestartIfDeletesAll(PendingCommand command)
     {
         if (_run is not null && command.Transaction!.Entry!.DeletesAll)
         {
             appender.ProposeBatch();
             RestartLargeWrite();
         }
+    }
 
-        var bytes = appender.AppendWrite(command, now);
+    /// <summary>Counts an ordinary write that has been appended between the fragments of a run, if any.</summary>
+    public void CountInterleaved(int bytes)
+    {
         if (_run is { } run)
         {
             // Nothing is applied during a run, so the other writes stay in memory, with their receipts.
@@ -150,15 +153,6 @@ internal sealed class LargeWrites(
                 scheduler.Pause();
             }
         }
-
-        return bytes;
-    }
-
-    /// <summary>Records that any command is sequenced. If it had the turn, the next large write gets it.</summary>
-    public void OnSequenced(PendingCommand sequenced)
-    {
-        scheduler.OnSequenced(sequenced);
-        EndTurn(sequenced);
     }
 
     /// <summary>Gives the turn to the next large write, if a command has it.</summary>
@@ -184,7 +178,8 @@ internal sealed class LargeWrites(
         run.PrepareLastEntry();
         appender.ProposeLastFragment(run.Command);
         EndRun();
-        OnSequenced(run.Command);
+        scheduler.OnSequenced(run.Command);
+        EndTurn(run.Command);
     }
 
     private void RestartLargeWrite()

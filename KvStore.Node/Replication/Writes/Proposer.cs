@@ -175,12 +175,7 @@ internal sealed class Proposer(
     /// <returns>The size of the data that the command has added to the batch, in bytes.</returns>
     private int Propose(PendingCommand command, TimeSpan now)
     {
-        var verdict = admission.CheckCommand(command) ?? Execute(command, now);
-        if (verdict is Verdict.Append)
-        {
-            verdict = admission.Admit(command);
-        }
-
+        var verdict = admission.CheckCommand(command) ?? Execute(command, now) ?? admission.Admit(command);
         if (verdict is Verdict.Append && command.Transaction is { } txn)
         {
             if (largeWrites.IsLarge(command) && !largeWrites.TakeTurnOrWait(command))
@@ -201,7 +196,9 @@ internal sealed class Proposer(
                 largeWrites.StartRun(command);
                 return 0;
             case Verdict.Append:
-                entryBytes = largeWrites.Interleave(command, now);
+                largeWrites.RestartIfDeletesAll(command);
+                entryBytes = appender.AppendWrite(command, now);
+                largeWrites.CountInterleaved(entryBytes);
                 admission.OnAppended(command, entryBytes);
                 break;
             case Verdict.Duplicate duplicate:
@@ -222,16 +219,18 @@ internal sealed class Proposer(
                 break;
         }
 
-        largeWrites.OnSequenced(command);
+        scheduler.OnSequenced(command);
+        largeWrites.EndTurn(command);
         return entryBytes;
     }
 
     /// <summary>Ensures that a command has been executed against the current log tail, if the loop can.</summary>
-    private Verdict Execute(PendingCommand command, TimeSpan now)
+    /// <returns>Null if the command has something to log, for which it must be admitted.</returns>
+    private Verdict? Execute(PendingCommand command, TimeSpan now)
     {
         if (command.UpdateSettings is not null)
         {
-            return Verdict.Append.Instance; // A settings change reads no keys.
+            return null; // A settings change reads no keys.
         }
 
         if (command.IsExecuted && !IsValid(command, command.Transaction!))
@@ -273,7 +272,7 @@ internal sealed class Proposer(
         return isTimeInOrder && txn.Validate(nowMs, GetClockToleranceMs(command));
     }
 
-    private Verdict Accept(PendingCommand command, Transaction txn)
+    private Verdict? Accept(PendingCommand command, Transaction txn)
     {
         if (txn.Clock.LastReadUs > 0 && !command.Mode.IsPinned)
         {
@@ -282,7 +281,7 @@ internal sealed class Proposer(
 
         if (txn.Entry is not null)
         {
-            return Verdict.Append.Instance;
+            return null;
         }
 
         if (command is { HasEmptyResult: true, BlockingKeys: not null, IsBlockingCanceled: false })

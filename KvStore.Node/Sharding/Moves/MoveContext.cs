@@ -191,7 +191,7 @@ internal sealed record MoveContext(
             Precondition = precondition,
             RequiresCommit = true,
         };
-        var result = await Replica.Commands.RunAsync(command);
+        var result = await Replica.Writes.Queue.RunAsync(command);
         await Task.Yield(); // The completing thread has clients' replies to send.
         if (TakeoverId is var id && id != _takeover?.Subject)
         {

@@ -175,7 +175,8 @@ internal sealed class SlotExporter(MoveContext context)
             return changes;
         }
 
-        var largeBytesBefore = await context.Loop.QueryAsync(static replica => replica.LargeExportBytes);
+        var largeBytesBefore =
+            await context.Loop.QueryAsync(static replica => replica.Writes.Proposer.LargeExportBytes);
 
         // This entry commits after the writes in flight, which count too. It also keeps an earlier pull that is still
         // running from handing over, when this one makes the target stop holding requests.
@@ -223,7 +224,7 @@ internal sealed class SlotExporter(MoveContext context)
         // Clients have kept writing while the rest was measured, and a new term can have another cluster time.
         bool CheckAgain()
         {
-            isAllowed = restBytes + context.Replica.LargeExportBytes - largeBytesBefore <= maxBytes
+            isAllowed = restBytes + context.Replica.Writes.Proposer.LargeExportBytes - largeBytesBefore <= maxBytes
                 && (request.ComparedTerm == 0 || request.ComparedTerm == context.Replica.Raft.Term);
             return isAllowed;
         }

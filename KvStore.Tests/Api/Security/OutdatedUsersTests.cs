@@ -217,7 +217,7 @@ public sealed class OutdatedUsersTests : IAsyncLifetime
 
         // A real transfer is too short to observe, so this reports the first chunk of one that has stalled.
         await node.Services.GetRequiredService<ReplicationLoop>()
-            .InvokeAsync(replica => replica.CatchUp.OnSnapshotChunk());
+            .InvokeAsync(replica => replica.Reporting.CatchUp.OnSnapshotChunk());
 
         Assert.Equal("+PONG", await established.ExecuteAsync("PING"));
         Assert.StartsWith("-LOADING", await node.ExecuteAsync("AUTH ana pw"));

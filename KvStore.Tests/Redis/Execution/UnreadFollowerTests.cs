@@ -52,7 +52,7 @@ public sealed class UnreadFollowerTests : IAsyncLifetime
         await _follower.ExecutePipelineAsync("PING", "ECHO a", "ROLE", "CONFIG GET notify-keyspace-events", "SELECT 1");
         Assert.StartsWith("-READONLY", await _follower.ExecuteAsync("INCR n"), StringComparison.Ordinal);
 
-        Assert.False(State.IsIndexing);
+        Assert.False(State.HasEntriesInCache);
     }
 
     [Fact]
@@ -86,10 +86,10 @@ public sealed class UnreadFollowerTests : IAsyncLifetime
         await _leader.ExecuteAsync("SET a 1");
 
         Assert.Equal("*3 $7 message $16 __keyspace@0__:a $3 set", await _follower.ReadReplyAsync());
-        Assert.False(State.IsIndexing);
+        Assert.False(State.HasEntriesInCache);
     }
 
     private Task WriteUntilUnindexedAsync() => Eventually.IsTrueAsync(
         "the follower to stop indexing",
-        async () => await _leader.ExecuteAsync("SET other 1") == "+OK" && !State.IsIndexing);
+        async () => await _leader.ExecuteAsync("SET other 1") == "+OK" && !State.HasEntriesInCache);
 }

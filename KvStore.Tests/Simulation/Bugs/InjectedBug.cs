@@ -405,7 +405,7 @@ public enum InjectedBug
     ReceiptOmitsReads,
 
     /// <summary>A follower whose leader has disconnected waits just longer than Availability allows.</summary>
-    [Mutation("Schedule(state.Now + [[TimeSpan.FromSeconds(BUG ? 6 : 0) + ]]GetTurnDelay());")]
+    [Mutation("ScheduleNext(state.Now + [[TimeSpan.FromSeconds(BUG ? 6 : 0) + ]]GetTurnDelay());")]
     ElectionStartsLate,
 
     /// <summary>A follower waits ten times the election timeout for a silent leader.</summary>

@@ -68,7 +68,8 @@ internal sealed partial class Oracle
 
         // Slewing moves the cluster time back in small steps, so a list that the pop saw expire can briefly return.
         var nowMs = Math.Max(replica.NowMs, pop.ExecutedAtMs);
-        if (!replica.Commands.Blocked.HasReadyKeys && _entries.TryGetValue(raft.State.Log.LastPosition, out var last)
+        if (!replica.Writes.Queue.Blocked.HasReadyKeys
+            && _entries.TryGetValue(raft.State.Log.LastPosition, out var last)
             && FindHead(last.State, pop.Keys, Math.Max(nowMs, last.Entry.TimeMs)) is { } head)
         {
             Fail($"Blocking: {pop} is blocked on {machine.Name}, and is not woken although {head.Key} has an element.");

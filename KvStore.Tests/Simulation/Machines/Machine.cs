@@ -287,7 +287,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         }
 
         _pendingWrites.Add((command, onResult));
-        replica.Commands.Submit(command);
+        replica.Writes.Queue.Submit(command);
         ReportCompletedWrites();
     }
 
@@ -618,8 +618,8 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
             {
                 if (world.Time.Now >= _busyUntil)
                 {
-                    replica.Expiration.Sweep(replica.Status.IsLeader);
-                    replica.IndexBuilds.Advance(replica.Status.IsLeader);
+                    replica.Writes.Expiration.Sweep(replica.Status.IsLeader);
+                    replica.Writes.IndexBuilds.Advance(replica.Status.IsLeader);
                 }
 
                 world.Time.Schedule(ExpirationSweepInterval, sweep!);
@@ -683,9 +683,9 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         _syncCountBeforeIteration = Disk.SyncCount;
         try
         {
-            var appliedIndex = replica.Store.State.IsIndexing ? long.MaxValue : replica.Store.State.AppliedIndex;
+            var appliedIndex = replica.Store.State.HasEntriesInCache ? long.MaxValue : replica.Store.State.AppliedIndex;
             var delay = replica.RunIteration();
-            if (replica.Store.State is { IsIndexing: false } state && state.AppliedIndex > appliedIndex)
+            if (replica.Store.State is { HasEntriesInCache: false } state && state.AppliedIndex > appliedIndex)
             {
                 world.Count("unindexed apply");
             }
@@ -717,6 +717,7 @@ internal sealed partial class Machine(World world, string name, int index) : IPe
         }
         catch (Exception e) when (IsInjectedFault(e))
         {
+            _syncEndsAt = world.Time.Now + ElapsedSyncTime; // A read may have used the time at the end of the fsync.
             EndIteration();
             world.Count("crash during fsync");
             world.Oracle.CheckAfterStep(this, hasCrashed: true); // Checks the responses that were sent before.

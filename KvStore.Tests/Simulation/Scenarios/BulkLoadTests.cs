@@ -89,14 +89,14 @@ public sealed class BulkLoadTests
         Leader.Disk.BulkLoad = BulkLoad.Blobs;
         Submit("earlier", valueBytes: 1, pipeline: null);
         _cluster.Wait(1);
-        var executionsBefore = Leader.Replica!.Executor.WriteExecutions;
+        var executionsBefore = Leader.Replica!.Writes.Executor.WriteExecutions;
         var load = new CommandPipeline();
 
         Array.ForEach(["a", "b", "c"], name => Submit(name, 20_000, load));
         _cluster.Wait(1);
 
         Assert.Equal(4, _results.Count(pair => pair.Result is WriteResult.Success));
-        Assert.Equal(3, Leader.Replica.Executor.WriteExecutions - executionsBefore);
+        Assert.Equal(3, Leader.Replica.Writes.Executor.WriteExecutions - executionsBefore);
     }
 
     private void AssertLogged(string order)

@@ -219,7 +219,7 @@ public sealed class EvictionScenarioTests
             ClientClosed = new CancellationToken(canceled: isClientGone),
         }).ToList();
         (WaitReason Reason, TimeSpan Duration) wait = default;
-        Leader.Replica!.Waits.OnEnded = (command, reason, duration, _) =>
+        Leader.Replica!.Writes.Waits.OnEnded = (command, reason, duration, _) =>
         {
             if (command == writes[0])
             {

@@ -315,8 +315,8 @@ public sealed class FastFailoverTests
         cluster.Wait(10);
 
         Assert.Equal("leader", cluster.Leader);
-        Assert.Null(cluster.World.Leader!.Replica!.Failovers.Last);
-        var failover = successor.Replica!.Failovers.Last!;
+        Assert.Null(cluster.World.Leader!.Replica!.Reporting.Failovers.Last);
+        var failover = successor.Replica!.Reporting.Failovers.Last!;
         Assert.Equal((2, "disconnected"), (failover.Term, failover.Cause.Reason));
         Assert.Equal("lease wait", failover.Steps.MaxBy(step => step.Seconds)!.Name);
         Assert.InRange(failover.Steps.Sum(step => step.Seconds), 0.1, 0.15);

@@ -397,7 +397,7 @@ public sealed class GrayFailureTests
 
         cluster.Wait(1.1);
 
-        Assert.Equal(0, leader.Replica.Commands.Blocked.Count);
+        Assert.Equal(0, leader.Replica.Writes.Queue.Blocked.Count);
     }
 
     [Fact]

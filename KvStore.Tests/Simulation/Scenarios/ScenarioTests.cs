@@ -368,7 +368,7 @@ public sealed class ScenarioTests
         Assert.True(raft is { HasLostQuorum: true, IsSuccessorCampaigning: true });
         Assert.Equal(lastIndex, raft.LastIndex);
         cluster.Wait(0.2);
-        Assert.Equal(0, leader.Replica.Commands.Blocked.Count);
+        Assert.Equal(0, leader.Replica.Writes.Queue.Blocked.Count);
     }
 
     [Fact]

@@ -23,7 +23,7 @@ public sealed class SchedulingTests
         _results.Clear();
     }
 
-    private CommandExecutor Executor => _leader.Replica!.Executor;
+    private CommandExecutor Executor => _leader.Replica!.Writes.Executor;
 
     [Fact]
     public void Writes_to_a_hot_key_execute_once()

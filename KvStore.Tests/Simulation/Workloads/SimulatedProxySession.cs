@@ -81,7 +81,7 @@ internal sealed class SimulatedProxySession(World world, long sessionId)
         }
 
         var answeredPosition = _answers.Count;
-        machine.Post(_ => replica.Recovery.Start(
+        machine.Post(_ => replica.Writes.Recovery.Start(
             attempt, answeredPosition, result => OnRecovered(connection, result)));
     }
 

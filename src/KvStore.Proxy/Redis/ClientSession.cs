@@ -105,7 +105,7 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 UpdateSubscriberGate(node: null);
             }
 
-            if (!TryLeave(connection, finalFrame))
+            if (!TryPrepareMove(connection, finalFrame))
             {
                 return;
             }
@@ -132,8 +132,22 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
         await client.CloseAsync(lingers: _ticket.IsAdmitted);
     }
 
+    private Exit ClassifyExit(NodeConnection connection, RelayFrame? finalFrame) => finalFrame switch
+    {
+        _ when _isAborted || _input.IsDone => Exit.Closed,
+        RelayFrame.Detached => Exit.Detached,
+        RelayFrame.InDoubt => Exit.InDoubt,
+        not null => Exit.Closed,
+
+        // The node or this proxy has dropped this one client, for example because it does not read or log in.
+        _ when !connection.Stream.Tunnel.IsClosed && !connection.IsAbandoned => Exit.Closed,
+        _ when isReader && connection.IsAbandoned && !connection.Node.Retired.IsCancellationRequested =>
+            Exit.Rebalanced,
+        _ => Exit.Lost,
+    };
+
     // Returns whether the session continues on another connection.
-    private bool TryLeave(NodeConnection connection, RelayFrame? finalFrame)
+    private bool TryPrepareMove(NodeConnection connection, RelayFrame? finalFrame)
     {
         if (finalFrame is RelayFrame.ReplyNotLogged)
         {
@@ -144,25 +158,18 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             endpoint.Metrics.Redis.RecordUnknownOutcome(UnknownOutcomeReason.PartialReply);
         }
 
-        if (_isAborted || _input.IsDone || finalFrame is not (null or RelayFrame.Detached or RelayFrame.InDoubt))
-        {
-            return false;
-        }
-
-        // The node or this proxy has dropped this one client, for example because it does not read or log in.
-        if (finalFrame is null && !connection.Stream.Tunnel.IsClosed && !connection.IsAbandoned)
+        var exit = ClassifyExit(connection, finalFrame);
+        if (exit == Exit.Closed)
         {
             return false;
         }
 
         var node = connection.Node;
-        var isRebalanced = isReader && connection.IsAbandoned && !node.Retired.IsCancellationRequested;
-        var hasFailed = finalFrame is null && !isRebalanced;
         if (!isReader)
         {
             endpoint.Tracker.ReportFailure(node);
         }
-        else if (hasFailed)
+        else if (exit == Exit.Lost)
         {
             endpoint.Tracker.Readers.SetSuspended(node, isSuspended: true);
         }
@@ -173,13 +180,12 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
             return false;
         }
 
-        var isRefused = finalFrame is RelayFrame.Detached && _state.Requests.AwaitsReply;
+        var isRefused = exit == Exit.Detached && _state.Requests.AwaitsReply;
         _state.Attempts.OnLeft(node, isRefused, endpoint.Time, isReader ? GetHeldTime() : TimeSpan.Zero);
 
-        // Without a final frame, the node may have executed any of the unanswered requests.
-        var isInDoubt = finalFrame is not RelayFrame.Detached
-            && _state.OnLeftInDoubt(isReader ? null : node, mayHavePublished: finalFrame is null);
-        if (isInDoubt && hasFailed && !_state.Attempts.TryRecordLoss(node))
+        var isInDoubt = exit != Exit.Detached
+            && _state.OnLeftInDoubt(isReader ? null : node, mayHavePublished: exit is Exit.Rebalanced or Exit.Lost);
+        if (isInDoubt && exit == Exit.Lost && !_state.Attempts.TryRecordLoss(node))
         {
             endpoint.Logger.RequestNotRepeated("Redis", $"{client.RemoteEndPoint}", node.NodeId);
             endpoint.Metrics.Redis.RecordUnknownOutcome(UnknownOutcomeReason.RepeatedLoss);
@@ -471,5 +477,24 @@ internal sealed class ClientSession(ConnectionContext client, long id, RedisEndp
                 connection.Abandon();
             }
         }
+    }
+
+    /// <summary>Why a session's connection to a node has ended.</summary>
+    private enum Exit
+    {
+        /// <summary>The session is over.</summary>
+        Closed,
+
+        /// <summary>The node has let the session go, and has executed none of its unanswered requests.</summary>
+        Detached,
+
+        /// <summary>The node has let the session go, but unanswered writes may be in its log.</summary>
+        InDoubt,
+
+        /// <summary>This proxy has taken a reader from a working node, which may have executed any request.</summary>
+        Rebalanced,
+
+        /// <summary>The node is gone, and may have executed any of the unanswered requests.</summary>
+        Lost,
     }
 }

@@ -35,7 +35,7 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
 
     /// <summary>Moves to a higher term, as a follower that knows no leader yet (Rule 1).</summary>
     /// <param name="sourceId">The node that has started the term, or has told this node of it.</param>
-    public void BecomeFollower(long term, string sourceId)
+    public void AdvanceTerm(long term, string sourceId)
     {
         if (state.Leader is not null)
         {
@@ -197,7 +197,7 @@ internal sealed class Election(RaftState state, ElectionTimer timer, Membership 
         var outageStartedAt = TimeSpans.Max(timer.FirstRoundAt ?? state.Now, state.Now - state.Timeouts.Inactivity);
         _activeSince = transfer is null ? outageStartedAt : null;
         var nextTerm = Math.Max(state.Term, _highestPreVoteTerm) + 1;
-        BecomeFollower(Math.Max(nextTerm, minTerm), state.Options.NodeId);
+        AdvanceTerm(Math.Max(nextTerm, minTerm), state.Options.NodeId);
         VoteFor(state.Options.NodeId);
         state.IsCandidate = true;
         CampaignedAt = state.Now;

@@ -36,7 +36,7 @@ internal sealed class ElectionTimer(RaftState state)
     public TimeSpan? NextPreVoteAt { get; private set; }
 
     /// <summary>Whether the timeout has elapsed without a leader, so that enough pre-votes start a campaign.</summary>
-    public bool IsPreCandidate { get; set; }
+    public bool IsPreCandidate { get; private set; }
 
     /// <summary>Why this node has given up on its last leader; null if it has not, or has had none.</summary>
     public LeaderChange? LeaderLoss => state is { LastLeaderContactAt: not null, HasActiveLeader: false }
@@ -94,7 +94,7 @@ internal sealed class ElectionTimer(RaftState state)
         _leaderLoss = reason;
         _leaderLostAt ??= state.Now;
         state.LastLeaderContactAt = null;
-        Schedule(state.Now + GetTurnDelay());
+        EndRoundAndScheduleNext(state.Now + GetTurnDelay());
     }
 
     /// <summary>Gives the node that has started the next term time to win it.</summary>
@@ -102,7 +102,7 @@ internal sealed class ElectionTimer(RaftState state)
     {
         _leaderLoss = LeaderLoss;
         state.LastLeaderContactAt = null;
-        Reset(NoLeaderTimeout);
+        EndRoundAndWait(NoLeaderTimeout);
     }
 
     /// <summary>
@@ -115,7 +115,7 @@ internal sealed class ElectionTimer(RaftState state)
         var awaitsPreferred = state is { PreferredLeaderId.Length: > 0, IsPreferredLeader: false };
         if (isStarting && awaitsPreferred && NextPreVoteAt <= state.Now + MaxPreVoteInterval)
         {
-            Reset(NoLeaderTimeout);
+            EndRoundAndWait(NoLeaderTimeout);
         }
     }
 
@@ -128,7 +128,7 @@ internal sealed class ElectionTimer(RaftState state)
     {
         PreVoteInterval *= 2;
         _failedCampaignCount++;
-        Reset(_failedCampaignCount > MaxSplitVotes ? NoLeaderTimeout + MaxPreVoteInterval : TimeSpan.Zero);
+        EndRoundAndWait(_failedCampaignCount > MaxSplitVotes ? NoLeaderTimeout + MaxPreVoteInterval : TimeSpan.Zero);
     }
 
     /// <summary>
@@ -161,6 +161,12 @@ internal sealed class ElectionTimer(RaftState state)
             NextPreVoteAt = turnAt; // The preferred leader must not miss its turn between two of its rounds.
         }
     }
+
+    /// <summary>Lets the pre-votes of this round start a campaign, unless there is a working leader.</summary>
+    public void OpenRound() => IsPreCandidate = !state.HasActiveLeader;
+
+    /// <summary>Lets no further pre-vote of this round start a campaign.</summary>
+    public void CloseRound() => IsPreCandidate = false;
 
     /// <summary>Gives way to a peer that has this node's pre-vote, so that the two do not split the vote.</summary>
     /// <remarks>
@@ -195,8 +201,8 @@ internal sealed class ElectionTimer(RaftState state)
     public void ExpireNow() => NextPreVoteAt = state.Now;
 
     /// <summary>Schedules the next round after a timeout plus jitter, and ends the current one.</summary>
-    public void Reset(TimeSpan timeout) =>
-        Schedule(state.Now + timeout + (state.Random.NextDouble() * PreVoteInterval));
+    public void EndRoundAndWait(TimeSpan timeout) =>
+        EndRoundAndScheduleNext(state.Now + timeout + (state.Random.NextDouble() * PreVoteInterval));
 
     private void ForgetLoss()
     {
@@ -214,11 +220,11 @@ internal sealed class ElectionTimer(RaftState state)
         // The preferred leader keeps sending pre-votes, to find out whether it could reach a majority as leader.
         if (!state.IsPreferredLeader)
         {
-            Schedule(contactAt + state.Follower!.ElectionTimeout + GetTurnDelay());
+            EndRoundAndScheduleNext(contactAt + state.Follower!.ElectionTimeout + GetTurnDelay());
         }
         else
         {
-            Schedule(NextPreVoteAt <= state.Now + PreVoteInterval ? NextPreVoteAt.Value : state.Now);
+            EndRoundAndScheduleNext(NextPreVoteAt <= state.Now + PreVoteInterval ? NextPreVoteAt.Value : state.Now);
         }
     }
 
@@ -240,7 +246,7 @@ internal sealed class ElectionTimer(RaftState state)
         return rank * state.Follower!.LeaseDuration / 4;
     }
 
-    private void Schedule(TimeSpan roundAt)
+    private void EndRoundAndScheduleNext(TimeSpan roundAt)
     {
         NextPreVoteAt = roundAt;
         IsPreCandidate = false;

@@ -125,7 +125,7 @@ internal sealed class LogFetch(RaftState state, ElectionTimer timer, Election el
     {
         if (lastTerm > state.Term)
         {
-            election.BecomeFollower(lastTerm, source.Id);
+            election.AdvanceTerm(lastTerm, source.Id);
         }
 
         state.Follower?.RequestProbe();

@@ -60,7 +60,7 @@ internal sealed class PreVoting(
     {
         if (timer.NextPreVoteAt is null)
         {
-            timer.Reset(ElectionTimer.NoLeaderTimeout);
+            timer.EndRoundAndWait(ElectionTimer.NoLeaderTimeout);
 
             // The preferred leader gets a head start. A single node with an empty store waits instead: it may have lost
             // its disk after its cluster grew, and the other members then connect to it.
@@ -78,7 +78,7 @@ internal sealed class PreVoting(
         timer.OnRoundStarted();
         if (IsBootstrapNode || (state.BelongsToCluster && state.CanCampaign))
         {
-            timer.IsPreCandidate = !state.HasActiveLeader;
+            timer.OpenRound();
             foreach (var peer in state.Peers)
             {
                 SendPreVote(peer);
@@ -215,7 +215,7 @@ internal sealed class PreVoting(
         }
         else if (state.CanCampaign)
         {
-            MaybeCampaign();
+            CampaignOrFetchLog();
         }
     }
 
@@ -238,7 +238,7 @@ internal sealed class PreVoting(
         }
     }
 
-    private void MaybeCampaign()
+    private void CampaignOrFetchLog()
     {
         // With the grants of the previous election, a single broken connection would depose its winner.
         var voters = GetRecentPreVotes()
@@ -250,10 +250,16 @@ internal sealed class PreVoting(
         if (state.Quorum.CanElect(granted))
         {
             election.Campaign();
-            return;
         }
+        else
+        {
+            FetchLogIfItWouldWin(voters, granted);
+        }
+    }
 
-        // Rule 5: a node that would win if its log were up-to-date fetches the missing entries first.
+    // Rule 5: a node that would win if its log were up-to-date fetches the missing entries first.
+    private void FetchLogIfItWouldWin(List<(Peer Peer, PreVoteResponse Response)> voters, List<Peer> granted)
+    {
         // A response from before the last fetch can name a log that is no longer newer.
         var newerLogs = voters.FindAll(preVote =>
             preVote.Response.HasNewerLog && state.Log.LastPosition.IsOlderThan(preVote.Response.LastPosition));
@@ -266,7 +272,7 @@ internal sealed class PreVoting(
             state.Output.Emit(new RaftEvent.LogFetchStarted(source.Id, state.LastIndex));
             var terms = state.Terms.StartsSince(state.CommitIndex);
             state.Output.Send(source, new FetchRequest(terms, state.LastIndex) { Snapshot = snapshots.Received });
-            timer.IsPreCandidate = false; // Until the next round, which starts early when the fetch completes.
+            timer.CloseRound(); // The next one starts early when the fetch completes.
         }
     }
 

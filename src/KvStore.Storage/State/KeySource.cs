@@ -19,8 +19,8 @@ public sealed class KeySource(StateMachine state, bool includesHidden, Random ra
     /// <summary>The cluster's format version, which every node can read. See <see cref="FormatVersions"/>.</summary>
     public int Format => state.Format;
 
-    /// <inheritdoc cref="StateMachine.IsIndexing"/>
-    public bool IsIndexing => state.IsIndexing;
+    /// <inheritdoc cref="StateMachine.HasEntriesInCache"/>
+    public bool HasEntriesInCache => state.HasEntriesInCache;
 
     /// <summary>Roughly the size of the further entries that the quota and its overdraft have space for.</summary>
     public long WritableBytes

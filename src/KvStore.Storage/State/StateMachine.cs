@@ -94,7 +94,7 @@ public sealed class StateMachine
     public long UnappliedBytes => _unindexed?.Bytes ?? Entries.Bytes;
 
     /// <summary>The number of writes to keys among them, each of which takes an object; 0 if not indexed.</summary>
-    public long UnappliedKeyCount => IsIndexing ? Entries.KeyCount : 0;
+    public long UnappliedKeyCount => HasEntriesInCache ? Entries.KeyCount : 0;
 
     /// <inheritdoc cref="IStorageEngine.BulkLoad"/>
     public BulkLoad BulkLoad => _engine.BulkLoad;
@@ -109,7 +109,7 @@ public sealed class StateMachine
     public long AssembledWriteCount => _log.Fragments.AssembledCount;
 
     /// <summary>Whether the unapplied entries are indexed in the cache. Any reader makes it so. Thread-safe.</summary>
-    public bool IsIndexing => _unindexed is null;
+    public bool HasEntriesInCache => _unindexed is null;
 
     /// <summary>The number of keys that expiration has deleted since the store was opened. Thread-safe.</summary>
     public long ExpiredKeyCount
@@ -200,7 +200,7 @@ public sealed class StateMachine
     internal int Format => _log.HardState.Format;
 
     /// <summary>Whether a snapshot has replaced the state machine, but has not been committed yet.</summary>
-    public bool HasPendingSnapshot => IsIndexing && _writer.Cache != _cache;
+    public bool HasPendingSnapshot => HasEntriesInCache && _writer.Cache != _cache;
 
     /// <summary>The column family that receives the next snapshot.</summary>
     internal ColumnFamily InactiveFamily =>
@@ -313,7 +313,7 @@ public sealed class StateMachine
     /// <returns>False if the unapplied entries, or something in progress, need the cache.</returns>
     public bool TryStopIndexing()
     {
-        if (!IsIndexing || _applying is not null || HasPendingSnapshot || IsObserved()
+        if (!HasEntriesInCache || _applying is not null || HasPendingSnapshot || IsObserved()
             || Entries.VisibleIndex != LastIndex)
         {
             return false;
@@ -491,7 +491,7 @@ public sealed class StateMachine
 
     /// <summary>Returns the catalog as of the applied index or of a later entry.</summary>
     public DatabaseCatalog GetCatalogAt(long index) =>
-        IsIndexing ? Entries.GetCatalogAt(index) : _cache.Entries.Tail.Catalog;
+        HasEntriesInCache ? Entries.GetCatalogAt(index) : _cache.Entries.Tail.Catalog;
 
     /// <summary>Opens a point-in-time view of the visible keyspace. Call it on the replication loop.</summary>
     /// <param name="visibleIndex">The index up to which every entry is visible.</param>
@@ -753,7 +753,7 @@ public sealed class StateMachine
             $"Convergence: the entries up to {batch.LastIndex} would go to a state that a snapshot has replaced.");
 
         // A truncation of later entries may have replaced the cache, or a reader may have filled it.
-        var trees = !IsIndexing ? null
+        var trees = !HasEntriesInCache ? null
             : batch.Writer == _writer && batch.Trees is { } prepared ? prepared
             : _writer.BeginApply(Entries.Items[..count]);
         batch.Commit(_intendedIndex);
@@ -818,7 +818,8 @@ public sealed class StateMachine
     // Ordinary entries leave the reserved collections alone, so nobody has to read the users or the catalog again.
     private void EmptyCache(long appliedIndex, NamespaceCounts counts)
     {
-        Invariant.Check(!IsIndexing, $"Durability: emptying the cache would lose the entries after {appliedIndex}.");
+        Invariant.Check(
+            !HasEntriesInCache, $"Durability: emptying the cache would lose the entries after {appliedIndex}.");
         _writer = CreateWriter(Family, appliedIndex, counts, _cache.Entries.Tail.Catalog);
         PublishCache(changesData: false);
     }

@@ -111,7 +111,7 @@ internal static class ScriptCache
         var write = new PendingCommand(key: default, arrivedAt: 0) { Execute = AddAll };
         write.Completion.GetAwaiter().UnsafeOnCompleted(() => replica.Post(
             _ => complete(write.Result is WriteResult.Success or WriteResult.Unchanged)));
-        replica.Commands.Submit(write);
+        replica.Writes.Queue.Submit(write);
 
         void AddAll(Transaction txn)
         {

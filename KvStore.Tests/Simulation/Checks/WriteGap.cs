@@ -46,7 +46,7 @@ internal sealed class WriteGap(World world, HealthyCore core, SnapshotProgress s
 
         // Other writes can have to wait for a large one, for as long as its fragments advance (Rule 18).
         var awaitsLargeWrite = hasCommit && world.Leader?.Replica!.Writes.Scheduler.IsPaused == true;
-        if (GetAwaitedReceivers().Count(TryAllowSnapshot) > 0 || awaitsLargeWrite)
+        if (GetAwaitedReceivers().FindAll(TryAllowSnapshot).Count > 0 || awaitsLargeWrite)
         {
             TransferTime += interval;
         }

@@ -14,8 +14,14 @@ internal sealed class HealthyCore(World world, List<Machine> outside)
     /// A stray row can have reached the core unnoticed, in a snapshot. Once that node is outvoted, the core is no
     /// healthy quorum until the node has been rebuilt and promoted (Rules 11 and 20).
     /// </summary>
-    public bool HasLostStore => Nodes.Exists(machine => machine.StoreProblem is not null
-        || (machine.IsAwaitingPromotion && world.Oracle.CommittedConfig.IsVoter(machine.Name)));
+    public bool HasLostStore => Nodes.Exists(machine => machine.StoreProblem is not null || HasLostVote(machine.Name));
+
+    /// <summary>Whether the core cannot write until one of its voters has been promoted again.</summary>
+    /// <remarks>A core that has too few votes left to elect a leader may still commit with one that it has.</remarks>
+    public bool NeedsLostVote => Nodes.Exists(machine => HasLostVote(machine.Name)
+        && (world.Leader is { } leader && !outside.Contains(leader)
+            ? Awaits(machine.Name, HasLostVote)
+            : !world.Oracle.CommittedConfig.IsElectionQuorum(name => Contains(name) && !HasLostVote(name))));
 
     /// <summary>Picks the smallest core, once enough stores are intact.</summary>
     /// <returns>Null if they stay harmed, which the convergence check reports, or if no node can be left out.</returns>
@@ -51,6 +57,19 @@ internal sealed class HealthyCore(World world, List<Machine> outside)
             .All(config => config.CanDoWithout(name => left.Contains(world.GetMachine(name))));
     }
 
+    /// <summary>Returns whether a voter that is behind is needed, because the others are too few for W or S.</summary>
+    public bool Awaits(string name, Predicate<string> isBehind)
+    {
+        var raft = world.Leader!.Replica!.Raft;
+        var config = new ExpectedConfig(raft.Members);
+
+        // One of the ready nodes leads, or could in place of a leader outside the core.
+        var ready = Nodes.ConvertAll(machine => machine.Name).FindAll(node => config.IsVoter(node) && !isBehind(node));
+        var writeQuorum = Math.Max(raft.Settings?.WriteQuorum ?? 0, raft.LatestSettings!.WriteQuorum);
+        return Contains(name) && config.Halves.Any(half => half.Contains(name)
+            && (ready.Count <= writeQuorum || half.Count(ready.Contains) <= ExpectedConfig.GetTolerance(half.Length)));
+    }
+
     /// <summary>
     /// An operator lowers a write quorum that no election quorum can meet to the highest that one can, which is the
     /// default: 3 for six nodes.
@@ -73,4 +92,9 @@ internal sealed class HealthyCore(World world, List<Machine> outside)
     private static bool CanVote(Machine machine) =>
         machine is { HasIntactStore: true, StoreProblem: null, Replica.Raft.State.BelongsToCluster: true }
         && !machine.MayGetRebuildGrant;
+
+    private bool Contains(string name) => Nodes.Contains(world.GetMachine(name));
+
+    private bool HasLostVote(string name) =>
+        world.GetMachine(name).IsAwaitingPromotion && world.Oracle.CommittedConfig.IsVoter(name);
 }

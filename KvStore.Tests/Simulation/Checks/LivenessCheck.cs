@@ -24,7 +24,7 @@ internal sealed class LivenessCheck(World world, HealthyCore core)
     public TimeSpan RequireProgress()
     {
         var snapshots = new SnapshotProgress(world);
-        var gap = new WriteGap(world, core, snapshots);
+        var gap = new WriteGap(world, core);
         var deadline = world.Time.Now + Timeout;
         var lastSuccessAt = world.Time.Now;
         var longest = TimeSpan.Zero;
@@ -35,18 +35,19 @@ internal sealed class LivenessCheck(World world, HealthyCore core)
         while (stableSince is null || lastSuccessAt - stableSince < RequiredProgress)
         {
             var (hasSuccess, hasCommit) = Poll();
+            var receivers = snapshots.GetReceivers(world.Leader);
             var outage = world.Time.Now - lastSuccessAt;
             longest = TimeSpans.Max(longest, outage);
             if (hasSuccess)
             {
                 lastSuccessAt = world.Time.Now;
-                stableSince = gap.IsLong ? lastSuccessAt : stableSince ?? lastSuccessAt;
-                deadline += gap.TransferTime;
-                gap = new WriteGap(world, core, snapshots);
+                stableSince = outage > gap.Bound + PollInterval ? lastSuccessAt : stableSince ?? lastSuccessAt;
+                deadline += gap.SnapshotTime;
+                gap = new WriteGap(world, core);
             }
-            else if (world.Time.Now > healthyAt && !core.HasLostStore)
+            else if (world.Time.Now > healthyAt && !core.NeedsLostVote)
             {
-                gap.Extend(PollInterval, hasCommit);
+                gap.Extend(PollInterval, hasCommit, receivers);
             }
 
             if (gap.IsViolation)
@@ -54,7 +55,7 @@ internal sealed class LivenessCheck(World world, HealthyCore core)
                 Fail($"no write has succeeded for {outage.TotalSeconds} s");
             }
 
-            if (world.Time.Now >= deadline + gap.TransferTime)
+            if (world.Time.Now >= deadline + gap.SnapshotTime)
             {
                 Fail($"for {Timeout.TotalSeconds} s writes did not keep succeeding");
             }

@@ -4,7 +4,7 @@ namespace KvStore.Tests.Simulation;
 /// A time in which no write succeeds. Availability bounds it by a formula, with three allowances: a faulty leader that
 /// is still heard, a snapshot that the quorum needs, and a large write.
 /// </summary>
-internal sealed class WriteGap(World world, HealthyCore core, SnapshotProgress snapshots)
+internal sealed class WriteGap(World world, HealthyCore core)
 {
     // A failover can include a fetch of the log and a split vote. Each step is a round trip and an fsync.
     private const int MaxSteps = 10;
@@ -16,65 +16,47 @@ internal sealed class WriteGap(World world, HealthyCore core, SnapshotProgress s
     private static readonly TimeSpan ElectionWaits = TimeSpan.FromSeconds(5);
 
     private readonly HashSet<(string Receiver, long? LastIndex)> _snapshots = [];
-    private TimeSpan _length;
-    private TimeSpan _faultyLeaderTime; // Until the core last heard a leader outside it, without the transfers.
+    private TimeSpan _length; // Without the time in which a snapshot or a large write has advanced.
+    private TimeSpan _faultyLeaderTime; // The part of that until the core last heard a leader outside it.
 
-    /// <summary>The part of the gap in which a snapshot or a large write has advanced.</summary>
-    public TimeSpan TransferTime { get; private set; }
+    /// <summary>The part of the gap in which a snapshot has advanced.</summary>
+    public TimeSpan SnapshotTime { get; private set; }
 
-    /// <summary>Whether the gap exceeds the formula, unless a faulty leader excuses it.</summary>
-    public bool IsLong => _length - TransferTime > Bound;
+    /// <summary>T + 5 s + 10 × (round trip + fsync), and the simulated lag of the write that succeeds.</summary>
+    public TimeSpan Bound => world.Options.Timeouts.Election
+        + ElectionWaits
+        + (MaxSteps * TimeSpan.FromMilliseconds((2 * world.Network.MaxDelayMs) + world.MaxSyncMs))
+        + TimeSpan.FromMilliseconds(world.Leader?.Replica!.Raft.LatestSettings?.MaxDelayMs ?? 0);
 
     /// <summary>Whether the gap violates Availability.</summary>
-    public bool IsViolation => _length - TransferTime - TimeSpans.Min(_faultyLeaderTime, YieldTime) > Bound;
+    public bool IsViolation => _length - TimeSpans.Min(_faultyLeaderTime, YieldTime) > Bound;
 
     // Rule 13: the followers' reports expire, and the leader's quorum must then stay poor for a while.
     private TimeSpan YieldTime =>
         world.Options.Timeouts.Yield + TimeSpans.Max(world.Options.WriteTimeout, 2 * world.Options.Timeouts.Yield);
 
-    // The formula: T + 5 s + 10 × (round trip + fsync), and the simulated lag of the write that succeeds.
-    private TimeSpan Bound => world.Options.Timeouts.Election
-        + ElectionWaits
-        + (MaxSteps * TimeSpan.FromMilliseconds((2 * world.Network.MaxDelayMs) + world.MaxSyncMs))
-        + TimeSpan.FromMilliseconds(world.Leader?.Replica!.Raft.LatestSettings?.MaxDelayMs ?? 0);
-
     /// <summary>Adds a poll in which no write has succeeded.</summary>
     /// <param name="hasCommit">Whether an entry has been committed in it.</param>
-    public void Extend(TimeSpan interval, bool hasCommit)
+    /// <param name="receivers">The peers whose snapshots have advanced in it.</param>
+    public void Extend(TimeSpan interval, bool hasCommit, List<Peer> receivers)
     {
-        _length += interval;
-
         // Other writes can have to wait for a large one, for as long as its fragments advance (Rule 18).
         var awaitsLargeWrite = hasCommit && world.Leader?.Replica!.Writes.Scheduler.IsPaused == true;
-        if (GetAwaitedReceivers().FindAll(TryAllowSnapshot).Count > 0 || awaitsLargeWrite)
+        if (receivers.FindAll(peer => core.Awaits(peer.Id, IsReceiving) && TryAllowSnapshot(peer)).Count > 0)
         {
-            TransferTime += interval;
+            SnapshotTime += interval;
         }
-        else if (core.Outside.Exists(machine => machine.IsLeader && IsHeard(machine, interval)))
+        else if (!awaitsLargeWrite)
         {
-            _faultyLeaderTime = _length - TransferTime;
+            _length += interval;
+            if (world.Leader is { } leader && core.Outside.Contains(leader) && IsHeard(leader, interval))
+            {
+                _faultyLeaderTime = _length;
+            }
         }
     }
 
-    /// <summary>Returns the core's voters whose snapshots advance, if the rest is too small for W or S.</summary>
-    public List<Peer> GetAwaitedReceivers()
-    {
-        if (world.Leader is not { Replica.Raft: var raft } leader)
-        {
-            return [];
-        }
-
-        var config = new ExpectedConfig(raft.Members);
-        var voters = core.Nodes.ConvertAll(machine => machine.Name).FindAll(config.IsVoter);
-
-        // One of the ready nodes leads, or could in place of a leader outside the core.
-        var ready = voters.FindAll(name => raft.FindPeer(name) is not { SnapshotIndex: not 0 });
-        var writeQuorum = Math.Max(raft.Settings?.WriteQuorum ?? 0, raft.LatestSettings!.WriteQuorum);
-        var shortHalves = config.Halves.Where(half =>
-            ready.Count <= writeQuorum || half.Count(ready.Contains) <= ExpectedConfig.GetTolerance(half.Length));
-        var awaited = shortHalves.SelectMany(half => half).Intersect(voters).ToList();
-        return snapshots.GetReceivers(leader).FindAll(peer => awaited.Contains(peer.Id));
-    }
+    private bool IsReceiving(string name) => world.Leader?.Replica!.Raft.FindPeer(name) is { SnapshotIndex: not 0 };
 
     // The network is asked, and not the followers, whose timeout is under test.
     private bool IsHeard(Machine leader, TimeSpan interval) =>

@@ -150,10 +150,26 @@ public sealed class CatchUpTests
         cluster.RestartWithEmptyDisk(Follower);
         cluster.WaitUntil(() => cluster.GetRaft("leader").FindPeer(Follower)!.SnapshotIndex > 0);
         var core = new HealthyCore(cluster.World, [.. outside.Split(' ').Select(cluster.World.GetMachine)]);
+        var gap = new WriteGap(cluster.World, core);
 
-        var awaited = new WriteGap(cluster.World, core, new SnapshotProgress(cluster.World)).GetAwaitedReceivers();
+        gap.Extend(LivenessCheck.PollInterval, hasCommit: false, [cluster.GetRaft("leader").FindPeer(Follower)!]);
 
-        Assert.Equal(isExcused, awaited.Count > 0);
+        Assert.Equal(isExcused, gap.SnapshotTime > TimeSpan.Zero);
+    }
+
+    // An election needs four of the six votes, and a leader two followers.
+    [Theory]
+    [InlineData("leader", false)]
+    [InlineData("leader follower5", true)]
+    [InlineData("follower4 follower5", false)]
+    [InlineData("follower3 follower4 follower5", true)]
+    public void The_liveness_check_excuses_a_lost_vote_only_if_the_core_needs_it(string outside, bool isExcused)
+    {
+        var cluster = CreateCluster(keyCount: 1, Limits);
+        cluster.RestartWithEmptyDisk(Follower);
+        var core = new HealthyCore(cluster.World, [.. outside.Split(' ').Select(cluster.World.GetMachine)]);
+
+        Assert.Equal(isExcused, core.NeedsLostVote);
     }
 
     private static int CountEntries(RaftStatus node) => (int)(node.LastIndex - node.FirstIndex + 1);

@@ -10,9 +10,9 @@ public sealed partial class DocumentationExampleTests(AppHostFixture fixture, IT
     // Each command runs in a new shell, which restores the previous shell's variables and functions from a file.
     private const string RunCommandScript = ". ./shell 2>/dev/null\neval \"$1\"\n{ declare -p; declare -f; } >shell";
 
-    // Stubs the user secrets, makes redis-cli print as it does in a terminal, and ends streaming requests.
+    // Stubs Aspire's secrets, makes redis-cli print as it does in a terminal, and ends streaming requests.
     private const string InitialShellState = $$"""
-        dotnet() { echo 'Parameters:cluster-secret = {{AppHostCluster.ClusterSecret}}'; }
+        dotnet() { echo '{{AppHostCluster.ClusterSecret}}'; }
         redis-cli() { command redis-cli --no-raw "$@"; }
         curl() { command curl -sS --max-time 5 "$@"; }
         """;

@@ -64,7 +64,7 @@ public sealed class TransferLeaderCommandTests : IAsyncLifetime
         var secretFile = Path.Combine(folder.Path, "secret");
         await File.WriteAllTextAsync(secretFile, $"{Secret}\n", TestRun.Token);
 
-        (await KvStoreCli.RunAsync(command)).AssertError(1, "dotnet user-secrets list");
+        (await KvStoreCli.RunAsync(command)).AssertError(1, "Aspire.Cli -- secret list");
         (await KvStoreCli.RunAsync(command, new() { ["CLUSTER_SECRET"] = "guess" }, TestRun.Token))
             .AssertError(1, "secret is wrong");
         (await KvStoreCli.RunAsync(command, new() { ["CLUSTER_SECRET_FILE"] = secretFile }, TestRun.Token))

@@ -107,7 +107,7 @@ internal static class ClusterResourceExtensions
     }
 
     /// <summary>
-    /// Adds a secret parameter. Unless it is configured, it is generated on the first run and saved in user secrets.
+    /// Adds a secret parameter. Unless it is configured, it is generated on the first run, and Aspire saves it.
     /// </summary>
     internal static ParameterResource AddGeneratedSecret(this IDistributedApplicationBuilder builder, string name)
     {

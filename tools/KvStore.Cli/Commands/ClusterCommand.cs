@@ -20,7 +20,7 @@ internal abstract class ClusterCommand : LeafCommand
 
     private const string CredentialsHint = """
         Set CLUSTER_SECRET or CLUSTER_SECRET_FILE to the value that the nodes use. To find it:
-          Aspire AppHost: dotnet user-secrets list --project APPHOST (the name ends with cluster-secret)
+          Aspire AppHost: dotnet dnx Aspire.Cli -- secret list --apphost APPHOST (the name ends with cluster-secret)
           Docker Compose: docker compose exec -T leader cat /secret/cluster-secret
         If the nodes have a password but no secret, set REDIS_PASSWORD instead.
         """;

@@ -97,8 +97,8 @@ internal static class ClusterResourceExtensions
             .WithPageCommands()
             .WithEnvironment(async context =>
             {
-                var url = context.ExecutionContext is { IsRunMode: true, Services: var services }
-                    ? await ClusterAnnouncer.GetDashboardUrlAsync(services, context.CancellationToken)
+                var url = context.ExecutionContext.IsRunMode
+                    ? await ClusterAnnouncer.GetDashboardUrlAsync(builder.Resources, context.CancellationToken)
                     : null;
                 context.EnvironmentVariables["ASPIRE_DASHBOARD_URL"] = url ?? "";
             })

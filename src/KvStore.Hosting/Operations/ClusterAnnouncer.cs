@@ -21,10 +21,9 @@ internal sealed class ClusterAnnouncer(KvStoreResource cluster, IServiceProvider
 
     /// <summary>Returns the address of the AppHost's dashboard, or null if it has none.</summary>
     /// <remarks>The configuration would not do, because the port may be chosen at the start.</remarks>
-    public static async Task<string?> GetDashboardUrlAsync(IServiceProvider services, CancellationToken token)
+    public static async Task<string?> GetDashboardUrlAsync(IEnumerable<IResource> resources, CancellationToken token)
     {
-        var dashboard = services.GetRequiredService<DistributedApplicationModel>().Resources
-            .OfType<IResourceWithEndpoints>()
+        var dashboard = resources.OfType<IResourceWithEndpoints>()
             .FirstOrDefault(resource => resource.Name == "aspire-dashboard");
         var endpoint = dashboard?.GetEndpoints().FirstOrDefault(endpoint => endpoint.EndpointName is "https" or "http");
         return endpoint is null ? null : await endpoint.GetValueAsync(token);
@@ -65,7 +64,8 @@ internal sealed class ClusterAnnouncer(KvStoreResource cluster, IServiceProvider
     {
         await ready;
         var downNodes = await WaitForNodesAsync(stoppingToken);
-        var dashboard = await GetDashboardUrlAsync(services, stoppingToken);
+        var model = services.GetRequiredService<DistributedApplicationModel>();
+        var dashboard = await GetDashboardUrlAsync(model.Resources, stoppingToken);
         var token = _configuration["AppHost:BrowserToken"];
         var password = cluster.PasswordParameter;
         var hasPassword = password is not null && await password.GetValueAsync(stoppingToken) is [_, ..];

@@ -103,7 +103,7 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.RecoveryIgnoresCompaction] = RecoveryScenarios.RecoverAfterCompaction,
         [InjectedBug.ReceiptOmitsReads] = RecoveryScenarios.CrashTwoLeaders,
         [InjectedBug.ElectionStartsLate] = LivenessScenarios.LoseLeaderForGood,
-        [InjectedBug.TenfoldElectionTimeout] = LivenessScenarios.FreezeLeaderForGood,
+        [InjectedBug.TenfoldElectionTimeout] = LivenessScenarios.FreezeLeader,
         [InjectedBug.LeaderNeverYields] = LivenessScenarios.LeaveLeaderWithPoorQuorum,
         [InjectedBug.RebuiltNodeStaysUnhealthy] = LivenessScenarios.RemoveLostNodeDuringRebuild,
         [InjectedBug.StalledSnapshotResumesLate] = LivenessScenarios.LoseSnapshotChunk,
@@ -451,9 +451,13 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         };
         var failure = Simulation.CaptureFailure(activeBug, () =>
         {
-            cluster = scenarioBug == InjectedBug.LagOutlivesEntry
-                ? new Scenario(writeQuorum: 1, lagMs: 15_000)
-                : new Scenario(cacheBytes: 4_000, nodeCount: nodeCount, spareCount: spareCount);
+            cluster = scenarioBug switch
+            {
+                InjectedBug.LagOutlivesEntry => new Scenario(writeQuorum: 1, lagMs: 15_000),
+                InjectedBug.LeaderNeverYields => new Scenario(
+                    writeQuorum: 3, configure: options => options with { WriteTimeout = TimeSpan.FromSeconds(5) }),
+                _ => new Scenario(cacheBytes: 4_000, nodeCount: nodeCount, spareCount: spareCount),
+            };
             Scenarios[scenarioBug](cluster);
             afterwards(cluster);
         });

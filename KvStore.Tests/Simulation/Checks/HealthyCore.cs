@@ -20,7 +20,7 @@ internal sealed class HealthyCore(World world, List<Machine> outside)
     /// <remarks>A core that has too few votes left to elect a leader may still commit with one that it has.</remarks>
     public bool NeedsLostVote => Nodes.Exists(machine => HasLostVote(machine.Name)
         && (world.Leader is { } leader && !outside.Contains(leader)
-            ? Awaits(machine.Name, HasLostVote)
+            ? Awaits(machine.Name, isBehind: _ => false)
             : !world.Oracle.CommittedConfig.IsElectionQuorum(name => Contains(name) && !HasLostVote(name))));
 
     /// <summary>Picks the smallest core, once enough stores are intact.</summary>
@@ -58,13 +58,15 @@ internal sealed class HealthyCore(World world, List<Machine> outside)
     }
 
     /// <summary>Returns whether a voter that is behind is needed, because the others are too few for W or S.</summary>
+    /// <param name="isBehind">Selects the voters that cannot help, besides those that have lost their votes.</param>
     public bool Awaits(string name, Predicate<string> isBehind)
     {
         var raft = world.Leader!.Replica!.Raft;
         var config = new ExpectedConfig(raft.Members);
 
         // One of the ready nodes leads, or could in place of a leader outside the core.
-        var ready = Nodes.ConvertAll(machine => machine.Name).FindAll(node => config.IsVoter(node) && !isBehind(node));
+        var ready = Nodes.ConvertAll(machine => machine.Name)
+            .FindAll(node => config.IsVoter(node) && !HasLostVote(node) && !isBehind(node));
         var writeQuorum = Math.Max(raft.Settings?.WriteQuorum ?? 0, raft.LatestSettings!.WriteQuorum);
         return Contains(name) && config.Halves.Any(half => half.Contains(name)
             && (ready.Count <= writeQuorum || half.Count(ready.Contains) <= ExpectedConfig.GetTolerance(half.Length)));

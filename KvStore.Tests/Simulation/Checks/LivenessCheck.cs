@@ -45,9 +45,10 @@ internal sealed class LivenessCheck(World world, HealthyCore core)
                 deadline += gap.SnapshotTime;
                 gap = new WriteGap(world, core);
             }
-            else if (world.Time.Now > healthyAt && !core.NeedsLostVote)
+            else
             {
-                gap.Extend(PollInterval, hasCommit, receivers);
+                var isCoreHealthy = world.Time.Now > healthyAt && !core.NeedsLostVote;
+                gap.Extend(PollInterval, isCoreHealthy, hasCommit, receivers);
             }
 
             if (gap.IsViolation)

@@ -36,9 +36,10 @@ internal sealed class WriteGap(World world, HealthyCore core)
         world.Options.Timeouts.Yield + TimeSpans.Max(world.Options.WriteTimeout, 2 * world.Options.Timeouts.Yield);
 
     /// <summary>Adds a poll in which no write has succeeded.</summary>
+    /// <param name="isCoreHealthy">False if the premise of Availability did not hold in it.</param>
     /// <param name="hasCommit">Whether an entry has been committed in it.</param>
     /// <param name="receivers">The peers whose snapshots have advanced in it.</param>
-    public void Extend(TimeSpan interval, bool hasCommit, List<Peer> receivers)
+    public void Extend(TimeSpan interval, bool isCoreHealthy, bool hasCommit, List<Peer> receivers)
     {
         // Other writes can have to wait for a large one, for as long as its fragments advance (Rule 18).
         var awaitsLargeWrite = hasCommit && world.Leader?.Replica!.Writes.Scheduler.IsPaused == true;
@@ -46,7 +47,7 @@ internal sealed class WriteGap(World world, HealthyCore core)
         {
             SnapshotTime += interval;
         }
-        else if (!awaitsLargeWrite)
+        else if (isCoreHealthy && !awaitsLargeWrite)
         {
             _length += interval;
             if (world.Leader is { } leader && core.Outside.Contains(leader) && IsHeard(leader, interval))

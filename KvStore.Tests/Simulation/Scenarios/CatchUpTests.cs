@@ -151,8 +151,9 @@ public sealed class CatchUpTests
         cluster.WaitUntil(() => cluster.GetRaft("leader").FindPeer(Follower)!.SnapshotIndex > 0);
         var core = new HealthyCore(cluster.World, [.. outside.Split(' ').Select(cluster.World.GetMachine)]);
         var gap = new WriteGap(cluster.World, core);
+        var receiver = cluster.GetRaft("leader").FindPeer(Follower)!;
 
-        gap.Extend(LivenessCheck.PollInterval, hasCommit: false, [cluster.GetRaft("leader").FindPeer(Follower)!]);
+        gap.Extend(LivenessCheck.PollInterval, isCoreHealthy: true, hasCommit: false, [receiver]);
 
         Assert.Equal(isExcused, gap.SnapshotTime > TimeSpan.Zero);
     }

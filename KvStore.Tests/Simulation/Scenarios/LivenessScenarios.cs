@@ -9,18 +9,19 @@ internal static class LivenessScenarios
         CreateCheck(cluster, outside: "leader").RequireProgress();
     }
 
-    public static void FreezeLeaderForGood(Scenario cluster)
+    public static void FreezeLeader(Scenario cluster)
     {
-        cluster.World.GetMachine("leader").Pause(TimeSpan.FromHours(1));
+        cluster.World.GetMachine("leader").Pause(TimeSpan.FromSeconds(30));
         CreateCheck(cluster, outside: "leader").RequireProgress();
     }
 
-    /// <summary>The leader reaches a majority, but entries get through to too few followers for its writes.</summary>
+    /// <summary>Needs W = 3. The leader reaches a majority, but its entries reach only two followers.</summary>
     public static void LeaveLeaderWithPoorQuorum(Scenario cluster)
     {
         cluster.World.Network.Filter = (from, to, message) =>
             from != "leader" || to is "follower1" or "follower2" || message is not AppendEntries { Count: > 0 };
         CreateCheck(cluster, outside: "leader").RequireProgress();
+        cluster.World.Network.Filter = null;
     }
 
     /// <summary>Needs three nodes. follower2 is lost before the new store of follower1 has been promoted.</summary>

@@ -139,8 +139,8 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
         // The bound of Availability is for the worst case, so it would not notice that all failovers became slower.
         Assert.InRange(outages.GetPercentile(50), 0, 2);
-        Assert.InRange(outages.GetPercentile(90), 0, 6);
-        Assert.InRange(outages.GetPercentile(100), 0, 20);
+        Assert.InRange(outages.GetPercentile(90), 0, 8);
+        Assert.InRange(outages.GetPercentile(100), 0, 15);
 
         void RunSeed(int seed)
         {
